@@ -5,9 +5,9 @@
 #
 # The stack must be named `pgswarm`, because servers find the operators at `tasks.pgswarm_operator`
 # on the `pgswarm_control` network. On first start, the leader creates the secret `pgswarm.root-key`
-# and adds it to this service, which restarts the operators once. Redeploying the stack is safe and
-# causes the same restart. Never remove that secret: the keys and passwords of all clusters are
-# derived from it.
+# and adds it to this service, which restarts the operators once. Add root-key.yaml to later
+# deployments, or each restarts the operators twice. Never remove that secret: the keys and
+# passwords of all clusters are derived from it.
 
 # Docker versions before 25 require this field. Later versions ignore it.
 version: '3.8'

@@ -45,6 +45,8 @@ export interface SwarmConnection {
    */
   images(signal: AbortSignal, address?: string): ImageClient;
   observe(cluster: string): Promise<ObservedSwarm>;
+  /** Returns the UID of each cluster that has services, by name. */
+  deployedClusters(): Promise<ReadonlyMap<string, string>>;
   /** Returns the image of the operator service, or null if the service does not exist. */
   operatorImage(): Promise<string | null>;
   /** Returns a service's log as a multiplexed Docker stream (see `operator/frames.ts`). */

@@ -3,6 +3,11 @@
  * the reported volumes, so they do not change when a different operator becomes the leader. A
  * cascading standby's upstream is chosen based on the server reports (`replication/cascade.ts`).
  */
+import {
+  buildTimelineFields,
+  isPromotionOverdue,
+  isStoppedCandidate,
+} from './failover/pending-promotion';
 import { buildReplacementVolume } from './restore/lost-volume';
 import { nodeAddresses } from './swarm/nodes';
 import { isTransparentEndpoint } from './endpoint/status';
@@ -459,6 +464,7 @@ function primaryTask(view: ClusterView, server: ServerView): AssignedTask {
     restartFor: activeRestartId(view, server),
     ...(hasOldPrimaryShutDown(state) ? { isHandedOver: true } : {}),
     ...acceptedRestore(state),
+    ...buildTimelineFields(state),
   };
 }
 
@@ -474,18 +480,28 @@ const acceptedRestore = ({ restore }: ClusterState): { readonly accepted?: strin
     ? { accepted: restore.current.id }
     : {};
 
+/** Returns the task of a former primary that must not start as a standby yet, or null. */
+function formerPrimaryTask(view: ClusterView, server: ServerView): AssignedTask | null {
+  const { state, primary } = view;
+  const { change } = state;
+  // Keep the old primary stopped during a normal promotion, so that the two servers do not compete for
+  // resources, unless the new primary needs it as a synchronous standby.
+  const isOldPrimary = change?.phase === 'promoting' && server.name === change.from;
+  const isUnderWay = primary?.report !== null && !isPromotionOverdue(view);
+  if (isOldPrimary && isUnderWay && !isNeededAsSyncStandby(view, server)) {
+    return wait(`${change.to ?? 'another server'} is being promoted`);
+  }
+  return isStoppedCandidate(server, view) && !('endsAt' in endOfOldPrimary(state, server.name))
+    ? { kind: 'stop', because: 'the server may have to take over again', measuresWal: true }
+    : null;
+}
+
 function standbyTask(view: ClusterView, server: ServerView): AssignedTask {
   const { name, spec, volume } = server;
   const { state, primary } = view;
   if (usesSharedStorage(view)) return buildIdleTask(view, name);
-  // Keep the old primary stopped until the promotion has finished, so that the two servers do not
-  // compete for resources. Start it earlier only if the new primary needs it as a synchronous
-  // standby.
-  const { change } = state;
-  const isOldPrimary = change?.phase === 'promoting' && name === change.from;
-  if (isOldPrimary && primary?.report !== null && !isNeededAsSyncStandby(view, server)) {
-    return wait(`${change.to ?? 'another server'} is being promoted`);
-  }
+  const held = formerPrimaryTask(view, server);
+  if (held !== null) return held;
   const upstream = buildUpstream(view, server);
   if (volume?.kind !== 'empty') {
     const recloneFor = activeRecloneId(view, server);

@@ -24,6 +24,8 @@ export const OPERATOR_STACK = 'pgswarm';
  * tasks.
  */
 export const OPERATOR_SERVICE = 'pgswarm_operator';
+/** A service without tasks that refers to the records, so that Docker refuses to remove them. */
+export const RECORD_GUARD_SERVICE = 'pgswarm_records';
 /** Port of the operators' API on the control network. */
 export const OPERATOR_PORT = 7700;
 /** Port of every instance manager's health API. */

@@ -26,7 +26,7 @@ import {
   type SystemChange,
 } from './major-upgrade/types';
 import { type CancelledRequest } from './operations/kinds';
-import { type ConfirmedLsns } from './replication/types';
+import { type ConfirmedLsns, type WalPosition } from './replication/types';
 import { type DelayedStandbySpec, type SyncReplicationSpec, type Spec } from './spec/spec';
 
 /**
@@ -102,6 +102,8 @@ export interface ClusterState {
    * lease, so missing heartbeats do not prove that it has stopped.
    */
   readonly contract: LeaseContract | null;
+  readonly contractHandshake?: ContractHandshake;
+  readonly promotion?: PendingPromotion;
   readonly sync: SyncReplicationState;
   /**
    * The primary's WAL position, recorded when a standby was last seen lagging by more than
@@ -283,6 +285,29 @@ export interface SyncReplicationState {
    * up to this LSN, `wanted` becomes the guaranteed set.
    */
   readonly barrier: Lsn | null;
+  /** Set while `wanted` has applied to every commit of a promoted primary. */
+  readonly isInitial?: true;
+}
+
+export interface ContractHandshake {
+  readonly term: number;
+  /** Increases whenever the contract in the primary's assignment changes. */
+  readonly revision: number;
+  /** The contract that will be recorded once the primary has confirmed this revision. */
+  readonly offer: LeaseContract | null;
+}
+
+/** Where a term began. See `failover/pending-promotion.ts`. */
+export interface PendingPromotion {
+  readonly term: number;
+  /** The end of the chosen server's WAL. */
+  readonly start: WalPosition;
+  /** The highest timeline ID that an earlier primary may have used. */
+  readonly reservedTimeline: number;
+  /** The replaced primary, if it may take over again. */
+  readonly fallback: string | null;
+  /** Whether the chosen server is a stopped former primary. */
+  readonly isStopped: boolean;
 }
 
 export interface PrimaryOverride {

@@ -32,6 +32,7 @@ import {
 } from './postgres/populate';
 import { type InstanceAction } from './next-action/action';
 import { type ActionContext, type ActionDependencies } from './action-context';
+import { removeUnusedReservations, reserveTimelines } from './postgres/reserved-timelines';
 import { runUpstreamComparison } from './rejoin/compare';
 import { recloneDataDirectory } from './rejoin/reclone';
 import { rewindToUpstream } from './rejoin/rewind';
@@ -129,6 +130,7 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
     if (isTimelineForkRequested(state.values.assignment)) {
       await writeUpstreamConfig(dataDirectory(environment.dataVolume), null, machine);
     }
+    await removeUnusedReservations(dataDirectory(environment.dataVolume));
     await startStandby(context, action, signal);
   },
   'measure-wal': async (context, { sharesArchive }, signal) => {
@@ -138,6 +140,14 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
   promote: async ({ environment, postgres, archive, summaries, state, log }, _, signal) => {
     if (isTimelineForkRequested(state.values.assignment)) {
       await fetchPeerTimelineHistories({ archive, log }, signal);
+    }
+    const task = state.values.assignment?.task;
+    if (task?.kind === 'primary' && postgres.report.state === 'standby') {
+      await reserveTimelines(
+        dataDirectory(environment.dataVolume),
+        postgres.report.timeline,
+        task.reservedTimeline ?? 0,
+      );
     }
     await archive.whilePromoting(
       async () => await summaries.whilePromoting(async () => await postgres.promote()),

@@ -42,8 +42,8 @@ export interface LeaderElectionPorts {
    * returns.
    */
   readonly onLeadershipLost: (because: string) => void;
-  /** Whether this operator reaches no other operator over the overlay network. */
-  readonly isCutOff?: () => boolean;
+  /** Whether this operator lacks the root key, or reaches no other operator. */
+  readonly isImpaired?: () => boolean;
   readonly timing?: LeadershipTiming;
 }
 
@@ -213,7 +213,7 @@ export class LeaderElection {
         firstSeenMs: this.#observed?.firstSeenMs ?? 0,
         leadershipPeriod: this.#leadership,
         ownLeasesEndMs: this.#leasesEndMs,
-        isCutOff: this.#ports.isCutOff?.() ?? false,
+        isImpaired: this.#ports.isImpaired?.() ?? false,
         nowMs: clock.monotonicMs(),
       },
       this.#timing,

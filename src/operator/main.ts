@@ -59,6 +59,8 @@ import { Notifier, readReceivers } from './notifications/notifier';
 import { readMtuOf } from '../adapters/machine';
 import { listOverlayWarnings } from '../core/overlay/faults';
 import { openOverlay, type Overlay } from './overlay';
+import { listDeployedClusters, protectRecords } from '../adapters/swarm/record-guard';
+import { RecordGuard } from './record-guard';
 import { TransitionKeeper } from './transition-keeper';
 
 const clock: Clock = { monotonicMs: () => elapsedMs(), now: () => new Date() };
@@ -162,7 +164,7 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
     store,
     clock,
     log,
-    isCutOff: () => overlay.monitor.isCutOff(),
+    isImpaired: () => keyring.rootKey === null || overlay.monitor.isCutOff(),
     // Use a new ID at each start, so a restarted operator is not mistaken for its predecessor.
     self: { holder: `${node}-${randomUUID()}`, address, node },
     onElected: (epoch, haveLeasesExpired) => void lead(epoch, haveLeasesExpired),
@@ -172,8 +174,18 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
       journal?.forget();
     },
   });
-  const operator: Operator = new Operator({
+  const deployedClusters = (): ReturnType<typeof listDeployedClusters> =>
+    listDeployedClusters(docker);
+  const guard = new RecordGuard({
     store,
+    log,
+    deployedClusters,
+    protect: (records) => protectRecords(docker, records),
+  });
+  const operator: Operator = new Operator({
+    store: guard.store,
+    deployedClusters,
+    unrecordedClusters: () => guard.unrecorded,
     swarm,
     clock,
     log,
@@ -189,6 +201,7 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
     onRecords: (record, state) => repository?.noticeRecords(record, state),
     warnings: (cluster) => [
       ...networks.warnings(cluster),
+      ...guard.warnings(),
       ...listOverlayWarnings(overlay.monitor.faults()),
       ...(notifier?.warnings() ?? []),
     ],
@@ -212,7 +225,7 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
   const run = join(dirname(OPERATOR_SOCKET), 'git');
   const folders = { cache: environment.gitCache, run };
   const repository = createGitPoller(git, { ...surroundings, folders });
-  const sources = [directoryWatcher, repository, notifier, transitions, networks].filter(
+  const sources = [guard, directoryWatcher, repository, notifier, transitions, networks].filter(
     (source) => source !== null,
   );
   const page = createWebUiAccess(environment.page, keyring);
@@ -224,11 +237,18 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
     createOverlayRoute(overlay.monitor),
     ...(journal === null ? [] : [journal.route]),
   ];
+  let latestEpoch = 0;
   const lead = async (epoch: number, haveLeasesExpired: boolean): Promise<void> => {
+    latestEpoch = epoch;
     if (keyring.rootKey === null) {
       const mount = async (): Promise<RootKeyMountResult> => await mountRootKey(docker);
-      const isLeading = (): boolean => leadership.isLeading();
-      await keepRootKeyMounted({ mount, isLeading, log, intervalMs: SETTLE_EVERY_MS });
+      const isLeading = (): boolean => leadership.isLeading() && latestEpoch === epoch;
+      const resign = (): void =>
+        leadership.resign({
+          successor: null,
+          because: 'This operator does not have the root key.',
+        });
+      await keepRootKeyMounted({ mount, isLeading, resign, log, intervalMs: SETTLE_EVERY_MS });
       return;
     }
     await operator.startLeading(epoch, haveLeasesExpired);

@@ -25,7 +25,7 @@ import { ClusterController, type ControllerPorts } from './cluster/controller';
 import { type ClusterStatuses } from '../core/notifications/ledger';
 import { listOverlayFaults } from '../core/overlay/faults';
 import { isCutOff, type OverlayView } from '../core/overlay/links';
-import { findResignation, type Resignation } from '../core/overlay/resignation';
+import { findNextOperator, findResignation, type Resignation } from '../core/overlay/resignation';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 /** The interval for listing store records in the absence of Docker events. */
@@ -33,6 +33,8 @@ const LIST_EVERY_MS = 10_000;
 /** Shorter than the timeout with which a follower forwards a request. */
 const INFORMED_TIMEOUT_MS = 3_000;
 const INFORMED_POLL_MS = 50;
+/** Long enough for a leader to announce that a cluster is down before it makes way for another. */
+const INEFFECTIVE_MAX_MS = 55_000;
 /** Maximum number of clusters taken over concurrently. */
 const TAKEOVER_CONCURRENCY = 8;
 
@@ -50,6 +52,8 @@ export interface OperatorPorts extends Omit<
   };
   /** Transfers Swarm leadership away from primaries. Omit it to disable such transfers. */
   readonly swarmLead?: Pick<SwarmLeadershipBalancer, 'transferIfNeeded'>;
+  /** The clusters that have services but no records. */
+  readonly unrecordedClusters?: () => readonly string[];
   /** Host name of the operator's node. */
   readonly node: string;
 }
@@ -81,6 +85,7 @@ export class Operator {
   #resignations: LeadershipTransferAttempts | null = null;
   #sourceWarnings: readonly GitSourceProblem[] = [];
   #overlay: OverlayView | null = null;
+  #effectiveAtMs = 0;
   #listTimer: NodeJS.Timeout | null = null;
 
   constructor(ports: OperatorPorts) {
@@ -95,6 +100,7 @@ export class Operator {
     this.#epoch = epoch;
     this.#haveLeasesExpired = haveLeasesExpired;
     this.#stablePeriod = null;
+    this.#effectiveAtMs = this.#ports.clock.monotonicMs();
     this.#handoverAttempts = updateLeadershipTransferAttempts(
       this.#handoverAttempts,
       this.#ports.clock.monotonicMs(),
@@ -126,8 +132,16 @@ export class Operator {
     if (controllers.length > 0 && this.#nodes().length === 0) return;
     const ids = controllers.map(({ primaryNode }) => primaryNode);
     const hosts = this.#nodes().flatMap(({ id, hostname }) => (ids.includes(id) ? [hostname] : []));
-    const resignation = findResignation(view, hosts);
-    if (resignation === null || !isLeadershipTransferDue(this.#resignations, view.nowMs)) return;
+    const hearsNoCluster =
+      controllers.length > 0 && controllers.every(({ isOutOfTouch }) => isOutOfTouch);
+    const resignation = findResignation(view, hosts, hearsNoCluster);
+    // A leader that serves no cluster has no reason to back off.
+    if (
+      resignation === null ||
+      !(hearsNoCluster || isLeadershipTransferDue(this.#resignations, view.nowMs))
+    ) {
+      return;
+    }
     this.#resignations = { count: (this.#resignations?.count ?? 0) + 1, lastMs: view.nowMs };
     this.#ports.leadership.resign(resignation);
   }
@@ -210,7 +224,11 @@ export class Operator {
   /** Returns null until the store has been listed. */
   statuses(): ClusterStatuses | null {
     if (!this.#isLeading() || this.#storedClusters === null) return null;
-    const names = [...this.#storedClusters, ...this.clusters()];
+    const names = [
+      ...this.#storedClusters,
+      ...this.clusters(),
+      ...(this.#ports.unrecordedClusters?.() ?? []),
+    ];
     return new Map(names.map((name) => [name, this.informedStatus(name)]));
   }
 
@@ -303,8 +321,25 @@ export class Operator {
       });
     }
     if (this.#epoch === null) return;
-    this.#considerHandover();
     this.#listTimer = setTimeout(() => void this.#list(), LIST_EVERY_MS);
+    this.#considerHandover();
+    this.#resignIfIneffective();
+  }
+
+  /** Whatever keeps this operator from managing any cluster may not affect the next one. */
+  #resignIfIneffective(): void {
+    const isIneffective =
+      this.#storedClusters?.size !== 0 &&
+      [...this.#controllers.values()].every(({ isUnheard }) => isUnheard);
+    const successor = this.#overlay === null ? undefined : findNextOperator(this.#overlay);
+    const isDue = this.#ports.clock.monotonicMs() - this.#effectiveAtMs > INEFFECTIVE_MAX_MS;
+    if (!isIneffective) this.#effectiveAtMs = this.#ports.clock.monotonicMs();
+    else if (isDue && successor !== undefined) {
+      this.#ports.leadership.resign({
+        successor,
+        because: 'This operator has not heard from any server.',
+      });
+    }
   }
 
   /**

@@ -2,6 +2,7 @@
  * If the operator leader has no root key, it adds the root key secret to the operator service and
  * waits to be restarted by Swarm. A concurrent stack deployment can remove the secret again, in
  * which case no restart happens. The operator therefore keeps checking the service while it waits.
+ * The restart can also be held up by a failed node, so the operator makes way for one that has the key.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Log } from '../adapters/log';
@@ -11,6 +12,7 @@ import { errorMessage } from '../core/errors';
 export interface RootKeyMountPorts {
   readonly mount: () => Promise<RootKeyMountResult>;
   readonly isLeading: () => boolean;
+  readonly resign: () => void;
   readonly log: Pick<Log, 'info' | 'warn'>;
   readonly intervalMs: number;
 }
@@ -20,7 +22,7 @@ export interface RootKeyMountPorts {
  * leader.
  */
 export async function keepRootKeyMounted(ports: RootKeyMountPorts): Promise<void> {
-  const { mount, isLeading, log, intervalMs } = ports;
+  const { mount, isLeading, resign, log, intervalMs } = ports;
   while (isLeading()) {
     try {
       const isNew = (await mount()) === 'mounted';
@@ -30,6 +32,7 @@ export async function keepRootKeyMounted(ports: RootKeyMountPorts): Promise<void
     } catch (error) {
       log.warn('Could not mount the root key; retrying', { error: errorMessage(error) });
     }
+    if (isLeading()) resign();
     await sleep(intervalMs);
   }
 }

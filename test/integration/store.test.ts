@@ -1,6 +1,7 @@
 /** Tests the store against the real Swarm manager that DOCKER_HOST points to. */
 import { expect } from 'chai';
 import { randomBytes } from 'node:crypto';
+import { protectRecords } from '../../src/adapters/swarm/record-guard';
 import { createSwarmStore } from '../../src/adapters/swarm/store';
 import { createDockerClient, requireSwarmManager } from '../../src/adapters/swarm/docker';
 import { CLUSTER_LABEL } from '../../src/core/names';
@@ -35,6 +36,18 @@ describe('the Swarm store', () => {
     expect((await store.read(name))?.value).to.deep.equal({ term: 2 });
     await store.remove(changed);
     expect(await store.read(name)).to.equal(null);
+  });
+
+  it('makes Docker refuse to remove a protected record, which can still be updated', async () => {
+    const docker = createDockerClient();
+    const record = await store.create(name, { term: 1 });
+    await protectRecords(docker, [record]);
+    try {
+      expect(await failureOf(store.remove(record))).to.include({ code: 'StillInUse' });
+      expect((await store.update(record, { term: 2 })).value).to.deep.equal({ term: 2 });
+    } finally {
+      await protectRecords(docker, []);
+    }
   });
 
   it('rejects an outdated version and a duplicate name as stale', async () => {

@@ -3,7 +3,7 @@
  * If it has a mutant, the same scenario must then violate the mutant's invariant.
  */
 import { expect } from 'chai';
-import * as fencingQuorum from '../../src/core/failover/fencing-quorum';
+import * as exitReport from '../../src/core/failover/exit-report';
 import * as storedPosition from '../../src/core/failover/primary-position';
 import * as containerExits from '../../src/core/memory/container-exits';
 import * as observedPosition from '../../src/core/memory/primary-position';
@@ -195,7 +195,7 @@ const SCENARIOS: readonly Scenario[] = [
       install: () => {
         const undos = [
           replaced(containerExits, { isExitReportLate: () => false }),
-          replaced(fencingQuorum, { isFencingQuorumReachable: () => true }),
+          replaced(exitReport, { isExitReportSufficient: () => true }),
         ];
         return () => undos.forEach((undo) => undo());
       },

@@ -7,6 +7,7 @@ import * as assignmentModule from '../../src/core/assignment';
 import { PeerClient } from '../../src/adapters/control/peer-client';
 import { LEADERSHIP_TIMING } from '../../src/core/failover/leadership';
 import * as contractModule from '../../src/core/failover/contract';
+import * as exitReportModule from '../../src/core/failover/exit-report';
 import * as lossProofModule from '../../src/core/failover/loss-proof';
 import * as ruleOutModule from '../../src/core/failover/fencing-quorum';
 import * as endingsModule from '../../src/core/memory/container-exits';
@@ -288,7 +289,11 @@ export const MUTANTS: readonly Mutant[] = [
     ttlMs: 5_000,
     caughtBy: 9,
     seedsMax: 60,
-    install: believingSwarm,
+    install: () =>
+      together(
+        believingSwarm(),
+        replaced(exitReportModule, { isExitReportSufficient: () => true }),
+      ),
   },
   {
     name: 'the term stays the same when the primary changes',

@@ -173,6 +173,10 @@ export function portsOf(world: World, output: CliOutput): CliPorts {
     },
     createSecret: (name, value) => Promise.resolve(void secrets?.set(name, value)),
     attachedTo: () => Promise.resolve(null),
+    deployedClusters: () =>
+      Promise.resolve(
+        new Map(situation?.state == null ? [] : [[situation.state.cluster, situation.state.uid]]),
+      ),
     directReports: () => Promise.resolve([]),
     installation: noSwarm,
     images: () => ({ find }) as unknown as ImageClient,

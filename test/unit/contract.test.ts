@@ -70,13 +70,13 @@ describe('a lease contract', () => {
     const several = { ttlMs: 5000, peers: ['pg2', 'pg3'], maySkip: 1 };
     const trio = withServers(NAMES.slice(0, 3));
     expect(trio.state!.contract).to.deep.equal(several);
-    expect(told(trio)).to.deep.equal(several);
+    expect(told(trio)).to.deep.equal({ ...several, revision: 2 });
   });
 
   it('does not allow skipping if the primary does not support it', () => {
     const trio = withServers(NAMES.slice(0, 3));
     const earlier = withReport(trio, 'pg1', { protocol: 1 });
-    const settled = written(heard(earlier));
+    const settled = written(heard(written(earlier)));
     expect(settled.state!.contract).to.deep.equal({ ttlMs: 5000, peers: ['pg2', 'pg3'] });
     const renewed = withReport(settled, 'pg1', { protocol: PROTOCOL_VERSION });
     // The state record must be updated before the primary.
@@ -117,7 +117,10 @@ describe('a lease contract', () => {
           expect(canBeTwo(primary, record), JSON.stringify({ primary, record })).to.equal(false);
         }
         for (let round = 0; round < 6; round += 1) now = heard(written(now));
-        expect(told(now)).to.deep.equal(now.state!.contract);
+        expect(told(now)).to.deep.equal({
+          ...now.state!.contract,
+          revision: now.state!.contractHandshake!.revision,
+        });
         expect(now.state!.contract!.peers).to.have.length(now.record.spec.servers.length - 1);
       }),
       { numRuns: 100 },

@@ -536,6 +536,7 @@ describe('doctor', () => {
           ],
         },
         says: [
+          'error: The services of orders exist, but its records were removed',
           'warning: The container for pgswarm-orders-pg1 is not running on n1: pending, no suit',
         ],
       },

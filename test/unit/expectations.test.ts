@@ -10,6 +10,9 @@ import { spec } from '../support/world';
 import { estimateLeaderLossDowntime } from '../../src/core/what-if/leader-loss';
 
 const GIGABYTE = 1024 ** 3;
+const SYNCHRONOUS = {
+  replication: { synchronous: { mode: 'any', number: 1, durability: 'required' } },
+} as const;
 
 function automatic(changes: Partial<Spec> = {}, failover: Partial<Spec['failover']> = {}): Spec {
   const base = spec(changes);
@@ -50,12 +53,13 @@ describe('estimated write downtime', () => {
 
   it('covers a container failure on a single node', () => {
     const onOne = automatic({ servers: servers('n1', 'n1') });
-    expect(outage(onOne, 'container')).to.deep.equal([400, 1000, 6500]);
+    expect(outage(onOne, 'container')).to.deep.equal([4000, 4800, 6500]);
+    expect(outage({ ...onOne, ...SYNCHRONOUS }, 'container')).to.deep.equal([400, 1000, 6500]);
     expect(computeReliabilityEstimates(onOne).caveat).to.match(/same node as pg1/);
   });
 
   it("is determined by a failover delay that exceeds Swarm's detection time", () => {
-    expect(outage(automatic({}, { delayMs: 3_000 }), 'container')[0]).to.equal(3000);
+    expect(outage(automatic(SYNCHRONOUS, { delayMs: 3_000 }), 'container')[0]).to.equal(3000);
   });
 });
 
@@ -84,8 +88,9 @@ describe('estimates compared with measurements', () => {
     it(start, () => {
       const rows = measured.filter(([, what]) => what?.startsWith(start) === true);
       expect(rows, 'rows of the page').not.to.have.length(0);
-      const [best = 0, , worst = 0] = outage(automatic(), fault);
       for (const row of rows) {
+        const replication = row[2]!.includes('asynchronous') ? {} : SYNCHRONOUS;
+        const [best = 0, , worst = 0] = outage(automatic(replication), fault);
         const [least, most] = [Number(row[5]) * 1000, Number(row[6]) * 1000];
         // Allow for the delivery time of a heartbeat.
         expect(least).to.be.at.least(best - 100);

@@ -14,11 +14,10 @@ import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
 import { findPrimaryPositionToStore } from '../../src/core/failover/primary-position';
 import { measureReplayLag } from '../../src/core/failover/switchover-blocker';
 import { isReplayPending } from '../../src/core/major-upgrade/linking';
-import { desiredLeaseContract } from '../../src/core/failover/contract';
+import { assignedLeaseContract, desiredLeaseContract } from '../../src/core/failover/contract';
 import { decide, RULES } from '../../src/core/decide';
 import { type LeaseGrant, type ObservedTask } from '../../src/core/observation';
 import {
-  type LeaseContract,
   type PostgresInterruption,
   type ServerProblem,
   type Report,
@@ -174,10 +173,12 @@ const later = (situation: ClusterSnapshot): ClusterSnapshot => ({
   ...situation,
   observation: { ...situation.observation, phaseSinceMs: NOW_MS - 5000 },
 });
-const confirming = (situation: ClusterSnapshot, contract: LeaseContract): ClusterSnapshot => {
+const confirming = (situation: ClusterSnapshot, changes: object = {}): ClusterSnapshot => {
+  const contract = assignedLeaseContract({ state: situation.state! });
   const { obeys } = situation.observation.reports['pg1']!.report;
-  return withReport(situation, 'pg1', { obeys: { ...obeys!, contract } });
+  return withReport(situation, 'pg1', { obeys: { ...obeys!, contract, ...changes } });
 };
+const withOnePeer = withState(trio, { contract: { ttlMs: 5000, peers: ['pg2'] } });
 /** Makes the primary require a promise from every peer. */
 const needingAll = (situation: ClusterSnapshot): ClusterSnapshot =>
   withState(situation, { contract: { ttlMs: 5000, peers: ['pg2', 'pg3'] } });
@@ -227,9 +228,9 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'the primary renews its own lease although there are three managers',
-    situation: withState(confirming(trio, { ...trio.state!.contract!, selfRenewal: 'active' }), {
-      contract: { ...trio.state!.contract!, selfRenewal: 'active' },
-    }),
+    situation: confirming(
+      withState(trio, { contract: { ...trio.state!.contract!, selfRenewal: 'active' } }),
+    ),
     rule: 'contract-self-renewal',
   },
   {
@@ -815,14 +816,12 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'a peer is removed and the primary must first stop skipping peers',
-    situation: withSpec(trio, { servers: automatic.servers.slice(0, 2) }),
+    situation: afterRecord(withSpec(trio, { servers: automatic.servers.slice(0, 2) })),
     rule: 'member-retained',
   },
   {
     name: 'a peer is removed and the primary has stopped skipping peers',
-    situation: withSpec(confirming(trio, { ttlMs: 5000, peers: ['pg2', 'pg3'] }), {
-      servers: automatic.servers.slice(0, 2),
-    }),
+    situation: confirming(afterRecord(withSpec(trio, { servers: automatic.servers.slice(0, 2) }))),
     rule: 'contract-widen',
     because: /failover candidates: pg2\)$/,
   },
@@ -833,19 +832,24 @@ const CASES: readonly Case[] = [
     because: /lease extensions tolerate 1 unreachable standby\)$/,
   },
   {
-    name: 'the primary has confirmed another peer',
-    situation: withState(confirming(trio, { ttlMs: 5000, peers: ['pg2', 'pg3'] }), {
-      contract: { ttlMs: 5000, peers: ['pg2'] },
-    }),
-    rule: 'contract-widen',
+    name: 'another peer is streaming',
+    situation: withOnePeer,
+    rule: 'contract-offer',
   },
   {
-    name: 'the primary has confirmed another peer for an earlier term',
-    situation: withReport(withState(trio, { contract: { ttlMs: 5000, peers: ['pg2'] } }), 'pg1', {
-      obeys: { ...trio.observation.reports['pg1']!.report.obeys!, term: 0 },
-    }),
-    rule: 'steady',
+    name: 'the primary has confirmed another peer',
+    situation: confirming(afterRecord(withOnePeer)),
+    rule: 'contract-widen',
   },
+  ...Object.entries({
+    term: { term: 0 },
+    leader: { leaderEpoch: 0 },
+    revision: { contract: { ttlMs: 5000, peers: ['pg2', 'pg3'], revision: 1 } },
+  }).map(([what, changes]) => ({
+    name: `the primary has confirmed another peer for an earlier ${what}`,
+    situation: confirming(afterRecord(withOnePeer), changes),
+    rule: 'steady',
+  })),
   {
     name: 'the timeline is not recorded yet',
     situation: withState(trio, { timeline: null }),
@@ -964,8 +968,11 @@ describe('failover', () => {
       expect(peersOf(failedOver(['pg3'], true))).to.deep.equal(['pg2', 'pg3']);
     });
 
-    it('remains a peer once the primary knows it, even if streaming stops', () => {
-      expect(peersOf(failedOver(['pg2', 'pg3'], false))).to.deep.equal(['pg2', 'pg3']);
+    it('remains a peer once it has been offered to the primary, even if streaming stops', () => {
+      const { contractHandshake } = afterRecord(failedOver(['pg3'], true)).state!;
+      expect(
+        peersOf(withState(failedOver(['pg3'], false), { contractHandshake: contractHandshake! })),
+      ).to.deep.equal(['pg2', 'pg3']);
     });
 
     it('is promoted only if a user confirms that the primary is dead', () => {
@@ -1103,6 +1110,7 @@ describe('a promotion with --primary-is-dead after the loss of two synchronous s
     );
     const advice = findings.flatMap(({ because }) => /pgswarm promote.*/.exec(because) ?? []);
     expect(advice).to.deep.equal([
+      'pgswarm promote orders SERVER --accept-data-loss --primary-is-dead',
       'pgswarm promote orders pg2 --primary-is-dead --accept-data-loss',
     ]);
   });

@@ -128,6 +128,32 @@ describe('the notifier', () => {
     expect(received()).to.deep.equal([['last backup failed']]);
   });
 
+  it('announces a cluster that stays without a status, and its return, but not its past', async () => {
+    const notifier = createNotifier();
+    await show(notifier, [0, null], [59, null]);
+    expect(received()).to.deep.equal([]);
+    await show(notifier, [60, null], [65, null], [70, FAILED_OVER]);
+    expect(received()).to.deep.equal([
+      ['the cluster is not managed'],
+      ['the cluster is managed again'],
+    ]);
+  });
+
+  it('announces that failover has been unavailable for ten minutes', async () => {
+    const exposed = {
+      ...WELL,
+      warnings: [{ reason: 'FailoverUnavailable', message: 'pg2 lags' }],
+    } as const;
+    const notifier = createNotifier();
+    await show(notifier, [0, exposed], [599, exposed]);
+    expect(received()).to.deep.equal([]);
+    await show(notifier, [600, exposed], [605, WELL]);
+    expect(received()).to.deep.equal([
+      ['automatic failover is unavailable'],
+      ['automatic failover is no longer blocked'],
+    ]);
+  });
+
   it('counts the delay across changes of the leader', async () => {
     for (const second of [0, 60, 120]) await show(createNotifier(), [second, BACKUP_FAILED]);
     expect(received()).to.deep.equal([['last backup failed']]);

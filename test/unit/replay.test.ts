@@ -11,9 +11,11 @@ import { readRecordings } from '../replay/read';
 
 const FOLDER = join(__dirname, '../replay/recordings');
 
-/** The recordings predate these rules, which act only where the recorded operator did nothing. */
+/** The recordings predate these rules, which act where the recorded operator did nothing, or precede its step. */
 const isNewBookkeeping = ({ rule, recorded }: ReplayedDecision): boolean =>
-  ['primary-position-store', 'members-record'].includes(rule) && recorded.steps === 0;
+  (['primary-position-store', 'members-record', 'contract-offer'].includes(rule) &&
+    recorded.steps === 0) ||
+  (rule === 'contract-offer' && recorded.rule === 'contract-widen');
 
 describe('operator recordings', () => {
   for (const file of readdirSync(FOLDER)) {

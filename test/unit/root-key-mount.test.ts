@@ -11,18 +11,21 @@ describe('a leader without the root key', () => {
       'mounted',
     ];
     const said: string[] = [];
+    let resignations = 0;
     await keepRootKeyMounted({
       mount: async () => {
         const answer = answers.shift()!;
         return await (answer instanceof Error ? Promise.reject(answer) : Promise.resolve(answer));
       },
       isLeading: () => answers.length > 0,
+      resign: () => (resignations += 1),
       log: {
         info: (message: string) => void said.push(message),
         warn: (message: string) => void said.push(message),
       } as never,
       intervalMs: 1,
     });
+    expect(resignations, 'it makes way after each attempt').to.equal(3);
     expect(said).to.deep.equal([
       'Could not mount the root key; retrying',
       'Mounted the root key; Swarm will restart the operators to apply the change',

@@ -7,6 +7,7 @@ import {
   hasBuildSuffix,
   imageForVersion,
   imageRegistry,
+  readImageVersion,
   stripImageDigest,
 } from '../../core/swarm/image-name';
 import {
@@ -24,6 +25,7 @@ import {
   withRootKey,
   type ServiceSpec,
 } from '../../core/installation/service-spec';
+import { isNewerVersion } from '../../core/versions';
 import { ROOT_KEY_SECRET } from '../../core/names';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { waitForOperators } from '../operator/wait';
@@ -192,6 +194,10 @@ async function deployOperators(
     image,
   });
   output.print(`The operators are running ${image}.`);
+  // Earlier operators could not delete a cluster whose records are protected.
+  if (isNewerVersion('0.5', readImageVersion(image) ?? '') === true) {
+    await ports.connect().installation().releaseRecords();
+  }
   await cleanUpRegistryLogins(ports);
   return changed;
 }

@@ -264,7 +264,7 @@ async function withdrawRequest(
     grant: (state) => {
       const isOurs =
         state.request !== null && (request === null || state.request.at === request.at);
-      const isOpen = state.change === null || state.change.phase === 'electing';
+      const isOpen = state.change?.to !== state.request?.to;
       return isOurs && isOpen ? setPromotionRequest(state, null) : state;
     },
   });

@@ -3,7 +3,8 @@ import { errorMessage, hasErrorCode } from '../../core/errors';
 import { serviceName } from '../../core/names';
 import { formatDirectReports } from '../text/direct-reports-text';
 import { listClusterNames, loadCluster, type LoadedCluster } from '../cluster';
-import { type ExitCode } from '../exit';
+import { createCommandError, type ExitCode } from '../exit';
+import { describeMissingRecords, MISSING_RECORDS_REMEDY } from '../../core/recovery/lost-records';
 import { serializeOutput, type OutputFormat } from '../text/output';
 import { type CliPorts } from '../ports';
 import { formatReplicationStatus } from '../text/replication-text';
@@ -30,14 +31,29 @@ export async function run(
   options: StatusOptions,
 ): Promise<ExitCode> {
   try {
-    return await printOrWatch(ports, options.watch === true, () =>
+    const code = await printOrWatch(ports, options.watch === true, () =>
       renderStatus(ports, cluster, options),
     );
+    if (cluster === undefined && options.watch !== true) await assertRecordsExist(ports, cluster);
+    return code;
   } catch (error) {
+    if (hasErrorCode(error, 'UnknownCluster')) await assertRecordsExist(ports, cluster);
     const isWithoutQuorum = NO_QUORUM_CODES.some((code) => hasErrorCode(error, code));
     if (isWithoutQuorum && options.output === undefined) await printDirectReports(ports, cluster);
     throw error;
   }
+}
+
+async function assertRecordsExist(ports: CliPorts, cluster: string | undefined): Promise<void> {
+  const access = ports.connect();
+  const deployed = [...(await access.deployedClusters()).keys()];
+  const recorded = await listClusterNames(access.store);
+  const lost = deployed.filter((name) => name === (cluster ?? name) && !recorded.includes(name));
+  if (lost.length === 0) return;
+  throw createCommandError(
+    'RecordsMissing',
+    [...lost.map(describeMissingRecords), MISSING_RECORDS_REMEDY].join(' '),
+  );
 }
 
 async function printDirectReports(ports: CliPorts, cluster: string | undefined): Promise<void> {
@@ -92,6 +108,7 @@ async function renderStatus(
 }
 
 async function describeNoClusters(ports: CliPorts): Promise<string> {
+  await assertRecordsExist(ports, undefined);
   const poll = await findLastGitPoll(ports);
   return poll === null
     ? 'No clusters found. Create one with: pgswarm apply -f FILE'

@@ -12,6 +12,7 @@ import { collectSwarmDiagnostics } from '../../adapters/swarm/diagnostics';
 import { ImageClient } from '../../adapters/swarm/images';
 import { InstallationClient } from '../../adapters/swarm/installation';
 import { observeSwarm } from '../../adapters/swarm/observe';
+import { listDeployedClusters } from '../../adapters/swarm/record-guard';
 import { createSwarmStore } from '../../adapters/swarm/store';
 import { collectDirectReports } from './direct-reports';
 import { DockerExec } from './docker-exec';
@@ -28,6 +29,7 @@ export function connectToSwarm(endpoint = findDockerEndpoint()): SwarmConnection
     images: (signal, address) =>
       new ImageClient(address === undefined ? docker : connectToDaemon(address), signal),
     observe: (cluster) => observeSwarm(docker, cluster, () => performance.now()),
+    deployedClusters: () => listDeployedClusters(docker),
     operatorImage: () => imageOfOperator(docker),
     serviceLog: (service, options) => serviceLog(docker, service, options),
     facts: (cluster) => Promise.resolve(supportBundleQueries(docker, cluster)),

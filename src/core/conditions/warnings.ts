@@ -8,6 +8,7 @@ import { buildQuorumWarning } from '../what-if/quorum-warning';
 import { describeDisabledSubscription } from '../restore/inherited-subscriptions';
 import { describeOutdatedRecoveryFile } from '../recovery/freshness';
 import { listEndpointWarnings } from '../endpoint/health';
+import { describeUnavailableFailover } from '../failover/readiness';
 import { type Reason } from '../reasons';
 
 export interface ClusterWarning {
@@ -42,6 +43,7 @@ export function collectWarnings(view: ClusterView): readonly ClusterWarning[] {
     ...checkDatabase(view),
     ...(spec.postgres.allowMd5Passwords === true ? [MD5_PASSWORDS] : []),
     ...view.servers.flatMap((server) => listServerWarnings(server, view)),
+    ...checkFailover(view),
     ...checkSubscriptions(view),
     ...checkBackups(view),
     ...checkDeletions(view),
@@ -63,6 +65,11 @@ const listServerWarnings = (
     }
     return type === undefined && server === primary ? [{ reason, message }] : [];
   });
+
+function checkFailover(view: ClusterView): readonly ClusterWarning[] {
+  const message = describeUnavailableFailover(view);
+  return message === null ? [] : [{ reason: 'FailoverUnavailable', message }];
+}
 
 function checkDatabase({ primary, spec, state }: ClusterView): readonly ClusterWarning[] {
   if (primary?.report?.closedDatabases?.includes(spec.postgres.database) !== true) return [];

@@ -1,4 +1,5 @@
 /** The table of `pgswarm doctor` checks. Each check declares the inputs it needs. */
+import { checkMissingRecords } from '../recovery/lost-records';
 import { checkDiskSpace, checkLogLimits } from './disks';
 import {
   checkClockSkew,
@@ -85,6 +86,7 @@ const CHECKS: readonly DoctorCheck[] = [
     ['nodes', 'services', 'tasks', 'clusters'],
     checkOperatorDeployment,
   ),
+  defineCheck('cluster records', ['services', 'clusters'], checkMissingRecords),
   defineCheck('server startup', ['nodes', 'services', 'tasks'], checkServerStartup),
   defineCheck('operator health', ['engine', 'operator', 'services'], checkOperatorHealth),
   defineCheck('disk space', ['engine', 'machine'], checkDiskSpace),

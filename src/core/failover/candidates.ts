@@ -19,6 +19,7 @@ import {
   describeDelayedStandbyRestriction,
 } from '../replication/delayed';
 import { type ControlData } from '../protocol';
+import { type WalPosition } from '../replication/types';
 import { formatSize } from '../spec/quantities';
 import { findDataVolumeProblem } from '../servers/volume';
 import { describeUnresponsiveServer } from '../servers/unresponsive';
@@ -30,8 +31,16 @@ import {
 import { type ServerView, type ClusterView } from '../situation';
 import { type ClusterState } from '../state';
 import { isPossiblyBehindSubscribers, countMissingFailoverSlots } from '../replication/subscribers';
-import { checkFailoverQuorum } from '../replication/sync';
+import { checkFailoverQuorum, getCommitHolders } from '../replication/sync';
 import { findLostConfirmation } from '../replication/confirmed';
+import { areEnoughPeersReporting } from './fencing-quorum';
+import {
+  findPendingPromotion,
+  findTermStart,
+  findStoppedCandidateEnd,
+  hasAnsweredRollCall,
+  isUnpromoted,
+} from './pending-promotion';
 import {
   getConfirmedLsns,
   lastKnownPrimaryLsn,
@@ -71,27 +80,48 @@ export function evaluateFailoverCandidates(view: ClusterView): CandidateEvaluati
   const knownLsn = lastKnownPrimaryLsn(view);
   if (usesSharedStorage(view)) return evaluateOnSharedStorage(view, knownLsn);
   const standbys: FailoverCandidate[] = [];
+  const witnesses: FailoverCandidate[] = [];
   const rejected: CandidateRejection[] = [];
   for (const server of view.servers) {
-    if (server.name === view.state.primary) continue;
-    const blocker = findBlocker(server, view) ?? checkConfirmedWal(server, view);
-    // If the user accepts data loss, there is no need to wait for the standby's final LSN.
-    const isAccepted = view.state.request?.acceptsLoss === true;
-    const receivedLsn =
-      highestReceivedLsn(server) ?? (isAccepted ? (server.asStandby?.replayedLsn ?? null) : null);
-    if (blocker === null && receivedLsn !== null) {
-      standbys.push({ server, receivedLsn, priority: failoverPriority(server.name, view) });
-    } else {
-      rejected.push({ server: server.name, ...(blocker ?? transientBlocker(POSITION_UNKNOWN)) });
+    const { name } = server;
+    if (name === view.state.primary) continue;
+    const answer = readAnswer(server, view);
+    const restriction = findRestriction(server, view);
+    if (restriction !== null) rejected.push({ server: name, ...restriction });
+    else if ('because' in answer) rejected.push({ server: name, ...answer });
+    else standbys.push(answer);
+    // A synchronous standby counts toward the quorum even if it may not be promoted itself.
+    if (restriction !== null && !('because' in answer) && isWitness(server, view)) {
+      witnesses.push(answer);
     }
   }
   const eligible: FailoverCandidate[] = [];
   for (const candidate of standbys.toSorted(byRank(view))) {
-    const because = checkDataLoss(candidate, standbys, view);
+    const because = checkDataLoss(candidate, [...standbys, ...witnesses], view);
     if (because === null) eligible.push(candidate);
     else rejected.push({ server: candidate.server.name, because, isTransient: false });
   }
   return { eligible, rejected, knownLsn };
+}
+
+const isWitness = ({ name, spec }: ServerView, { state }: ClusterView): boolean =>
+  !hasDelayedReplay(spec) && getCommitHolders(state.sync)?.names.includes(name) === true;
+
+/** Returns the server's final position, or the reason why it has none that can be relied on. */
+function readAnswer(server: ServerView, view: ClusterView): FailoverCandidate | PromotionBlocker {
+  const stopped = findStoppedCandidateEnd(server, view);
+  const blocker =
+    checkAvailability(server, view) ??
+    checkRollCall(server, view) ??
+    (stopped === null ? (checkStandbyData(server, view) ?? checkConfirmedWal(server, view)) : null);
+  if (blocker !== null) return blocker;
+  // If the user accepts data loss, there is no need to wait for the standby's final LSN.
+  const replayedLsn =
+    view.state.request?.acceptsLoss === true ? server.asStandby?.replayedLsn : null;
+  const receivedLsn = stopped?.lsn ?? highestReceivedLsn(server) ?? replayedLsn;
+  return receivedLsn == null
+    ? transientBlocker(POSITION_UNKNOWN)
+    : { server, receivedLsn, priority: failoverPriority(server.name, view) };
 }
 
 /**
@@ -110,7 +140,8 @@ function evaluateOnSharedStorage(view: ClusterView, knownLsn: Lsn | null): Candi
     if (server.name === view.state.primary) continue;
     const because = findSharedStorageTakeoverBlocker(server, view);
     const blocker =
-      checkAvailability(server, placed) ??
+      findRestriction(server, placed) ??
+      checkAvailability(server, view) ??
       checkRollCall(server, view) ??
       (because === null ? null : persistentBlocker(because));
     const priority = failoverPriority(server.name, view);
@@ -123,10 +154,13 @@ function evaluateOnSharedStorage(view: ClusterView, knownLsn: Lsn | null): Candi
 }
 
 /** A candidate on shared storage has no WAL of its own, and therefore no timeline. */
-const positionOf = ({ server, receivedLsn }: FailoverCandidate): Position => ({
-  timeline: server.asStandby?.timeline ?? 0,
-  lsn: receivedLsn,
-});
+export function positionOf({
+  server: { asStandby, report },
+  receivedLsn,
+}: FailoverCandidate): WalPosition {
+  const control = report?.postgres.state === 'stopped' ? report.postgres.control : null;
+  return { timeline: (asStandby ?? control)?.timeline ?? 0, lsn: receivedLsn };
+}
 
 /** Replay backlogs are compared in these units, so that a momentary lag does not affect the rank. */
 const REPLAY_BACKLOG_UNIT_BYTES = 16 * 1024 ** 2;
@@ -159,27 +193,25 @@ const byRank =
  * if their timelines differ, because either can extend beyond the point where they forked.
  */
 export const hasReceivedAllWal = (
-  { server, receivedLsn }: FailoverCandidate,
+  candidate: FailoverCandidate,
   control: ControlData,
   unknown: boolean,
 ): boolean =>
   hasReached(
-    positionAt(server.asStandby ?? control, receivedLsn),
+    { timeline: positionOf(candidate).timeline || control.timeline, lsn: candidate.receivedLsn },
     positionAt(control, control.endLsn),
     { diverged: false, unknown },
   );
 
 /**
  * Whether the old primary reported a clean shutdown during the current role change, and the
- * candidate has all of its WAL.
+ * candidate has all of its WAL. A server that stopped before it was promoted has added no WAL.
  */
-export function hasReceivedCleanShutdown(
-  candidate: FailoverCandidate,
-  { state, primary }: ClusterView,
-): boolean {
-  const report = primary?.report;
+export function hasReceivedCleanShutdown(candidate: FailoverCandidate, view: ClusterView): boolean {
+  const report = view.primary?.report;
   if (report?.postgres.state !== 'stopped' || report.restored !== null) return false;
-  if (report.obeys?.rollCall !== state.change?.id) return false;
+  if (!hasAnsweredRollCall(view)) return false;
+  if (isUnpromoted(view)) return hasStartOfTerm(candidate, view.state);
   const { control } = report.postgres;
   return control?.clusterState === 'shut down' && hasReceivedAllWal(candidate, control, false);
 }
@@ -206,11 +238,12 @@ type PromotionBlocker = Omit<CandidateRejection, 'server'>;
 const transientBlocker = (because: string): PromotionBlocker => ({ because, isTransient: true });
 const persistentBlocker = (because: string): PromotionBlocker => ({ because, isTransient: false });
 
-/** Why the server cannot be promoted, regardless of its LSN; null if there is no obstacle. */
-function findBlocker(server: ServerView, view: ClusterView): PromotionBlocker | null {
-  return (
-    checkAvailability(server, view) ?? checkRollCall(server, view) ?? checkStandbyData(server, view)
-  );
+/** Why a reporting server may not be promoted, regardless of its data; null if it may. */
+function findRestriction(server: ServerView, view: ClusterView): PromotionBlocker | null {
+  const because = hasDelayedReplay(server.spec)
+    ? checkDelayedStandby(server, view)
+    : checkPeerEligibility(server, view);
+  return because === null ? null : (checkAvailability(server, view) ?? persistentBlocker(because));
 }
 
 function checkAvailability(server: ServerView, view: ClusterView): PromotionBlocker | null {
@@ -222,10 +255,6 @@ function checkAvailability(server: ServerView, view: ClusterView): PromotionBloc
   if (hasSupersededData(server.report, view.state)) {
     return persistentBlocker('the server has data from a different major version');
   }
-  const blocker = hasDelayedReplay(server.spec)
-    ? checkDelayedStandby(server, view)
-    : checkPeerEligibility(name, view);
-  if (blocker !== null) return persistentBlocker(blocker);
   const because = findDataVolumeProblem(server, view) ?? describeDiskFault(server);
   return because === null ? null : persistentBlocker(because);
 }
@@ -233,15 +262,28 @@ function checkAvailability(server: ServerView, view: ClusterView): PromotionBloc
 /**
  * Rejects a candidate that is not listed in `LeaseContract.peers`. When no operator is reachable,
  * the primary asks only the listed servers to extend its lease. If any other server were promoted,
- * the primary might keep running and cause split-brain.
+ * the primary might keep running and cause split-brain. A server that is needed for its commits is accepted
+ * if the peers or the primary itself can rule that out, because every election waits for their answers.
  */
-function checkPeerEligibility(name: string, view: ClusterView): string | null {
+function checkPeerEligibility(server: ServerView, view: ClusterView): string | null {
+  const { name } = server;
   const { contract, request, primary } = view.state;
-  if (failoverPriority(name, view) === 0) return "the server's priority is 0 (failover.priorities)";
+  const isRequested = request?.to === name;
+  const isFallback = findTermStart(view.state)?.fallback === name;
+  if (failoverPriority(name, view) === 0 && !isRequested && !isFallback) {
+    return "the server's priority is 0 (failover.priorities)";
+  }
   if (contract === null || contract.peers.includes(name)) return null;
-  if (request?.to === name && request.primaryIsDead) return null;
+  if (isRequested && request.primaryIsDead) return null;
+  if ((isRequested || isFallback || isWitness(server, view)) && canExcludePrimary(view)) {
+    return null;
+  }
   return `the standby has not replicated from ${primary ?? 'the primary'} recently, so promoting it could cause split-brain; promotion requires --primary-is-dead`;
 }
+
+const canExcludePrimary = (view: ClusterView): boolean =>
+  (view.primary?.report != null && view.primary.asPrimary === null) ||
+  areEnoughPeersReporting(view);
 
 /**
  * A delayed standby is promoted only if the user requests it and accepts the data loss. A delayed
@@ -308,8 +350,7 @@ function checkStandbyData(
   // A restarted standby may still reach the primary's timeline by replaying its local WAL.
   const isFinal = asStandby.receivedLsn !== null;
   const because =
-    checkStrayWal(report?.strayLsn) ??
-    (isFinal ? checkTimeline(asStandby.timeline, state.timeline) : null);
+    checkStrayWal(report?.strayLsn) ?? (isFinal ? checkTimeline(asStandby.timeline, state) : null);
   return because === null ? null : persistentBlocker(because);
 }
 
@@ -340,10 +381,10 @@ const checkStrayWal = (strayLsn: Lsn | undefined): string | null =>
     ? null
     : `the standby replayed WAL that its primary never wrote, starting at ${strayLsn}`;
 
-const checkTimeline = (own: number, recorded: number | null): string | null =>
-  recorded !== null && own >= recorded
+const checkTimeline = (own: number, state: ClusterState): string | null =>
+  own >= (state.timeline ?? Infinity) || own === findTermStart(state)?.start.timeline
     ? null
-    : `the standby is on timeline ${own}, but the primary's timeline is ${recorded ?? 'unknown'}`;
+    : `the standby is on timeline ${own}, but the primary's timeline is ${state.timeline ?? 'unknown'}`;
 
 const BEFORE_CUTOVER =
   "the standby has not received the import's cutover, so it lacks the source's last rows and its sequence values";
@@ -367,19 +408,42 @@ function checkDataLoss(
   }
   if (isBeforeCutover(view.state, position)) return BEFORE_CUTOVER;
   if (hasReceivedCleanShutdown(candidate, view)) return null;
+  const holders = getCommitHolders(sync);
+  if (
+    !hasStartOfTerm(candidate, view.state) &&
+    (holders !== null || !mayLagBehindStart(candidate, view.state))
+  ) {
+    return 'the server lacks WAL that the new primary had when it was chosen';
+  }
+  if (isUnpromoted(view) && view.state.change?.phase === 'promoting') return null;
   // Replication counts as asynchronous until a higher durability has taken effect.
   const isAsynchronous = sync.wanted === null || view.spec.replication.synchronous === null;
-  if (isAsynchronous && sync.guaranteed === null) {
+  if (isAsynchronous && holders === null) {
     return isPossiblyBehindSubscribers(view, server.name)
       ? BEHIND_SUBSCRIBERS
       : checkLag(position, lastKnownPrimaryPosition(view), view.spec.failover.lagBytesMax);
   }
   const quorum = checkFailoverQuorum(
-    sync.guaranteed,
+    holders,
     standbys.map((other) => other.server.name),
   );
   return quorum.isMet ? checkMostAdvanced(candidate, standbys, view.state) : quorum.missing;
 }
+
+/** Whether the candidate has the WAL with which an unfinished promotion began. */
+function hasStartOfTerm(candidate: FailoverCandidate, state: ClusterState): boolean {
+  const pending = findTermStart(state);
+  const position = positionOf(candidate);
+  return (
+    pending === null ||
+    position.timeline > pending.reservedTimeline ||
+    hasReached(position, pending.start, { diverged: false, unknown: false })
+  );
+}
+
+/** A standby on the same timeline is subject to `failover.maxLag` instead. */
+const mayLagBehindStart = ({ server }: FailoverCandidate, state: ClusterState): boolean =>
+  server.asStandby?.timeline === findPendingPromotion(state)?.start.timeline;
 
 /**
  * A standby on another timeline matters only if it may have acknowledged commits that the candidate
@@ -392,7 +456,7 @@ function checkMostAdvanced(
   { sync }: ClusterState,
 ): string | null {
   const position = positionOf(candidate);
-  const names = sync.guaranteed?.names ?? [];
+  const names = getCommitHolders(sync)?.names ?? [];
   let behind = 0;
   for (const other of standbys) {
     const { name } = other.server;

@@ -12,6 +12,7 @@ import { type ServerView, type ClusterView } from '../situation';
 import { type ServerSpec } from '../spec/spec';
 import { isInSyncSet } from '../replication/sync';
 import { isRetiring } from '../membership/removal';
+import { type ClusterState, type ContractHandshake } from '../state';
 import { failoverPriority } from './priority';
 
 /** A server that has not reported for this long is removed from `LeaseContract.peers`. */
@@ -32,7 +33,7 @@ export const isLeaseEnforced = (
 ): boolean => contract !== null && (contract.peers.length > 0 || isStorageShared);
 
 /** Whether an automatic failover could ever choose one of these servers. */
-export const isAnyPromotable = (servers: readonly string[], view: ClusterView): boolean =>
+const isAnyPromotable = (servers: readonly string[], view: ClusterView): boolean =>
   servers.some((name) => failoverPriority(name, view) > 0);
 
 /** Returns the lease contract that the spec requires, or null if the primary needs no lease. */
@@ -61,19 +62,32 @@ export function initialLeaseContract(view: ClusterView, primary: string): LeaseC
   return buildContract(view, peers, successor);
 }
 
-/** Returns the lease contract to include in the primary's assignment. */
-export function assignedLeaseContract(view: ClusterView): LeaseContract | null {
-  const recorded = view.state.contract;
-  const wanted = desiredLeaseContract(view);
-  // The primary is allowed to run without a lease only after the contract has been removed from the
-  // state record.
-  if (wanted === null || recorded === null) return wanted ?? recorded;
+export const getContractHandshake = ({
+  term,
+  contractHandshake,
+}: ClusterState): ContractHandshake =>
+  contractHandshake?.term === term ? contractHandshake : { term, revision: 0, offer: null };
+
+/**
+ * Returns the lease contract to include in the primary's assignment. It depends only on the state
+ * record, so each revision stands for one contract. Every version of the instance manager repeats the
+ * revision in its reports.
+ */
+export function assignedLeaseContract({ state }: Pick<ClusterView, 'state'>): LeaseContract | null {
+  const { revision, offer } = getContractHandshake(state);
+  const assigned = combineContracts(state.contract, offer);
+  return assigned === null || revision === 0 ? assigned : { ...assigned, revision };
+}
+
+/** Returns a contract that is safe whichever of the two is recorded. */
+export function combineContracts(
+  recorded: LeaseContract | null,
+  offer: LeaseContract | null,
+): LeaseContract | null {
+  if (offer === null || recorded === null) return offer ?? recorded;
   const assigned = withMaySkip(
-    Math.min(maxUnreachablePeers(recorded), maxUnreachablePeers(wanted)),
-    {
-      ttlMs: Math.min(recorded.ttlMs, wanted.ttlMs),
-      peers: union(recorded.peers, wanted.peers),
-    },
+    Math.min(maxUnreachablePeers(recorded), maxUnreachablePeers(offer)),
+    { ttlMs: Math.min(recorded.ttlMs, offer.ttlMs), peers: union(recorded.peers, offer.peers) },
   );
   return withSelfRenewal(recorded.selfRenewal, assigned);
 }
@@ -90,19 +104,29 @@ export function restrictLeaseContract(view: ClusterView): LeaseContract | null {
   const [skipped, toSkip] = [maxUnreachablePeers(recorded), maxUnreachablePeers(wanted)];
   // Keep all peers until the primary has acknowledged the lower `maySkip`. Otherwise, a failover
   // might not have enough peers left to confirm that the primary's lease has expired.
-  if (toSkip < skipped) return { ...recorded, ttlMs };
+  // For the same reason, a peer that is being exchanged stays until its replacement is recorded.
   const peers = recorded.peers.filter((name) => wanted.peers.includes(name));
+  if (toSkip < skipped || (skipped > 0 && peers.length <= skipped)) return { ...recorded, ttlMs };
   const narrowed = withMaySkip(peers.length > toSkip ? toSkip : skipped, { ttlMs, peers });
   return withSelfRenewal(recorded.selfRenewal, narrowed);
 }
 
-/** Whether the primary has acknowledged the assigned contract in the current term. */
-export function isLeaseContractAcknowledged(
-  { state, primary }: ClusterView,
-  assigned: LeaseContract | null,
-): boolean {
+/**
+ * Whether the desired contract has been assigned, and the primary has confirmed that revision to this
+ * leader. An earlier leader may have been a version that sends contracts without recording them.
+ */
+export function isLeaseContractAcknowledged(view: ClusterView): boolean {
+  const { state, primary } = view;
   const obeys = primary?.report?.obeys;
-  return obeys?.term === state.term && isSameLeaseContract(obeys.contract, assigned);
+  return (
+    obeys?.term === state.term &&
+    obeys.leaderEpoch === state.leaderEpoch &&
+    isSameLeaseContract(obeys.contract, assignedLeaseContract(view)) &&
+    isSameLeaseContract(
+      getContractHandshake(state).offer ?? state.contract,
+      desiredLeaseContract(view),
+    )
+  );
 }
 
 export const isSameLeaseContract = (a: LeaseContract | null, b: LeaseContract | null): boolean =>
@@ -178,19 +202,8 @@ function isPeer(server: ServerView, view: ClusterView): boolean {
   return !isGone && (isKnownPeer(name, view) || isReceivingWal(server, view));
 }
 
-/**
- * Whether the server is listed as a peer in the state record or in the primary's latest report. The
- * report must be checked because it can be newer than the record. Otherwise, a new peer that
- * stopped streaming could be removed from the primary's assignment and still be added to the
- * record.
- */
-function isKnownPeer(name: string, { state, primary }: ClusterView): boolean {
-  const obeys = primary?.report?.obeys;
-  const reportedContract = obeys?.term === state.term ? obeys.contract : null;
-  return [state.contract, reportedContract].some(
-    (contract) => contract?.peers.includes(name) === true,
-  );
-}
+const isKnownPeer = (name: string, view: ClusterView): boolean =>
+  assignedLeaseContract(view)?.peers.includes(name) === true;
 
 const isCandidate = (name: string, spec: ServerSpec, view: ClusterView): boolean =>
   usesSharedStorage(view) || (view.state.volumes[name] !== undefined && !hasDelayedReplay(spec));

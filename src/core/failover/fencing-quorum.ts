@@ -42,7 +42,9 @@ export const getElectionFencingQuorum = (rollCall: string, view: ClusterView): F
  * reporting, or `maySkip` must be 0, in which case any candidate's response suffices.
  */
 export const isFencingQuorumReachable = (view: ClusterView): boolean =>
-  maxUnreachablePeers(view.state.contract) === 0 ||
+  maxUnreachablePeers(view.state.contract) === 0 || areEnoughPeersReporting(view);
+
+export const areEnoughPeersReporting = (view: ClusterView): boolean =>
   countFencingQuorum(view, ({ report }) => report !== null).isMet;
 
 /**
@@ -65,7 +67,9 @@ function countFencingQuorum(
   const isAll = lacking >= others.length;
   return {
     isMet: false,
-    missing: isAll ? others.join(' and ') : `${lacking} of ${others.join(', ')}`,
+    missing: isAll
+      ? others.join(' and ') || (view.state.primary ?? '')
+      : `${lacking} of ${others.join(', ')}`,
   };
 }
 

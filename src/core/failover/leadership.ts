@@ -86,8 +86,8 @@ export interface LeadershipView {
    * operator steps down early, those leases can outlast its leadership.
    */
   readonly ownLeasesEndMs: number;
-  /** Whether this operator reaches no other operator over the overlay network. */
-  readonly isCutOff?: boolean;
+  /** Whether this operator lacks the root key, or reaches no other operator. */
+  readonly isImpaired?: boolean;
   readonly nowMs: number;
 }
 
@@ -168,7 +168,7 @@ export function decideLeadership(
   });
   if (record === null) return takeOver('There is no leader record yet.', false);
   const silentMs = nowMs - view.firstSeenMs;
-  if (view.isCutOff === true && silentMs < cutOffDelayMs(record, self, timing)) {
+  if (view.isImpaired === true && silentMs < impairedDelayMs(record, self, timing)) {
     return { kind: 'follow' };
   }
   if (record.released) {
@@ -191,7 +191,7 @@ export function decideLeadership(
  * Returns how long a record must be unchanged before an operator that is cut off takes over. Connected
  * operators thus win. If there are none, a leader that has resigned in vain returns first.
  */
-function cutOffDelayMs(
+function impairedDelayMs(
   record: LeaderRecord,
   self: LeadershipView['self'],
   { leaseMs, driftMs, handOverMs, pollIntervalMs }: LeadershipTiming,

@@ -3,6 +3,7 @@
  * reported LSN is not sufficient, because it may have committed more transactions after that
  * report.
  */
+import { getCommitHolders } from '../replication/sync';
 import { sharedDataOwner, usesSharedStorage } from '../shared-storage/shared-storage';
 import { type ClusterView } from '../situation';
 import { allowsUnflushedCommits, listAsyncCommitSessions } from '../spec/unprotected-commits';
@@ -25,7 +26,7 @@ export function proveLosslessPromotion(
   // LSNs cannot rule out data loss.
   if (request?.acceptsLoss === true) return null;
   if (hasReceivedCleanShutdown(candidate, view)) return 'clean-shutdown';
-  return sync.guaranteed !== null && listAsyncCommitSessions(view.spec).length === 0
+  return getCommitHolders(sync) !== null && listAsyncCommitSessions(view.spec).length === 0
     ? 'synchronous'
     : null;
 }

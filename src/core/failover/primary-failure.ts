@@ -3,6 +3,7 @@
  * or not reporting.
  */
 import { CATALOG_LOCKED, isLockTableFull } from '../activity/logins';
+import { isExitReportSufficient } from './exit-report';
 import { evaluateFailoverCandidates } from './candidates';
 import { maxUnreachablePeers } from './contract';
 import { isFencingQuorumReachable, getCurrentFencingQuorum } from './fencing-quorum';
@@ -12,8 +13,8 @@ import { type LeaseGrant } from '../observation';
 import { type ServerView, type ClusterView } from '../situation';
 import { type ClusterState, type RoleChange } from '../state';
 import { nextServerToRestart } from '../restarts/order';
-import { STOP_GRACE_PERIOD_MS } from '../swarm/desired';
 import { isTaskTerminated } from '../swarm/tasks';
+import { isPromotionOverdue, isUnpromoted } from './pending-promotion';
 import { LEADER_DISCOVERY_TIMEOUT_MS } from './timing';
 import { describeDiskFault, findDiskFault } from '../servers/disk-health';
 import { findDiskFailoverBlocker } from './disk-failure';
@@ -24,6 +25,7 @@ import { hasEndedSelfRenewal, isSelfRenewalPossible } from './self-renewal';
  * that there is a failover candidate.
  */
 const UNUSABLE_MAX_MS = 10_000;
+const CUT_OFF_PATIENCE_MS = 50_000;
 /** A conservative crash recovery rate. Measured rates were 60 MB/s and higher. */
 const RECOVERY_BYTES_PER_MS = 50 * 1024;
 /**
@@ -68,34 +70,15 @@ export function haveActiveLeaseHoldersExited(view: ClusterView): boolean {
  *
  * An exit that Swarm reported late (see `isExitLate`) is not sufficient if the primary may skip a
  * peer. An unreachable peer could have later commits or still be extending the lease.
- *
- * Nor is any exit sufficient while an asynchronous primary could do without all reporting peers, or
- * may renew its own lease. If Swarm were wrong, such a primary would keep accepting writes, unless
- * it was already shutting down.
  */
 export function haveAllLeaseHoldersExited(view: ClusterView): boolean {
+  if (!isExitReportSufficient(view)) return false;
   const { grants } = view.situation.observation;
-  const { contract, sync } = view.state;
-  const maySkipPeer = maxUnreachablePeers(contract) > 0;
-  const mayKeepLease =
-    isSelfRenewalPossible(contract) || (maySkipPeer && !isFencingQuorumReachable(view));
-  if (mayKeepLease && sync.guaranteed === null && !hasShutdownTimeElapsed(view)) return false;
+  const maySkipPeer = maxUnreachablePeers(view.state.contract) > 0;
   if (maySkipPeer && grants.some(({ isExitLate }) => isExitLate === true)) return false;
   const isGone = ({ taskId, isConnected }: LeaseGrant): boolean =>
     isConnected !== true && isTaskTerminated(view.swarm, taskId);
   return grants.length > 0 && grants.every(isGone) && !hasDirectStandby(view);
-}
-
-/** Whether the last lease holder announced its own shutdown more than a grace period ago. */
-function hasShutdownTimeElapsed({ primary, spec, situation, nowMs }: ClusterView): boolean {
-  const { isLeaving, taskId } = primary?.lastReport ?? {};
-  const silentMs = nowMs - (primary?.lastSeenMs ?? nowMs);
-  const [latest] = situation.observation.grants.toSorted((a, b) => b.endsAtMs - a.endsAtMs);
-  return (
-    isLeaving === true &&
-    latest?.taskId === taskId &&
-    silentMs >= (spec.stopGracePeriodMs ?? STOP_GRACE_PERIOD_MS)
-  );
 }
 
 /** Whether any standby streams directly from the primary. Cascading standbys do not count. */
@@ -129,7 +112,10 @@ export function detectPrimaryFailure(view: ClusterView): PrimaryFailure | null {
   }
   const takeoverFailure = detectFailedTakeover(view, primary);
   if (takeoverFailure !== null) return takeoverFailure;
-  if (spec.failover.mode === 'manual') return null;
+  // Even in manual mode, a switchover is taken back if its target cannot run and has accepted no write.
+  if (spec.failover.mode === 'manual') {
+    return isUnpromoted(view) ? detectUnusablePrimary(view, primary) : null;
+  }
   const reason = detectUnreachablePrimary(view, primary);
   return reason === null ? detectBrokenPrimary(view, primary) : { reason };
 }
@@ -185,16 +171,21 @@ const isDeclaredDead = ({ request, change }: ClusterState): boolean =>
 
 /** Whether the user has run `pgswarm promote` and the primary is down. */
 function isFailoverRequested(view: ClusterView): boolean {
-  const { request, contract, change } = view.state;
-  // A requested switchover also stops the primary, which must not be mistaken for a failure.
-  if (request === null || request.to === view.state.primary || change !== null) return false;
-  if (view.primary?.asPrimary != null) return false;
+  const { request, contract } = view.state;
+  if (request === null || request.to === view.state.primary) return false;
+  if (view.primary?.asPrimary != null || isRoleChangeUnderWay(view)) return false;
   if (request.primaryIsDead || isFenceConfirmed(view)) return true;
+  // The election stops a primary that still reports.
+  if (request.acceptsLoss && view.primary?.report != null) return true;
   return (
     haveActiveLeaseHoldersExited(view) ||
     (contract !== null && isLeaseExpired(view) && canRuleOutPrimary(view))
   );
 }
+
+/** A role change stops the primary, which must not be mistaken for a failure. */
+const isRoleChangeUnderWay = (view: ClusterView): boolean =>
+  view.state.change !== null && !isPromotionOverdue(view);
 
 /** Whether the primary has confirmed that it stopped in response to `pgswarm fence`. */
 function isFenceConfirmed({ primary, state }: ClusterView): boolean {
@@ -215,13 +206,27 @@ function detectUnreachablePrimary(
     return nowMs - (lastSeenMs ?? 0) >= delayMs ? 'its container exited' : null;
   }
   if (report !== null || state.contract === null || !isLeaseExpired(view)) return null;
-  // If this operator is cut off from the overlay network, missing reports do not indicate a failure.
-  if (view.situation.observation.isCutOff === true) return null;
+  if (isSilenceInconclusive(view)) return null;
   if (nowMs - view.situation.observation.leadingSinceMs < LEADER_DISCOVERY_TIMEOUT_MS) return null;
   const endMs = Math.max(...view.situation.observation.grants.map(({ endsAtMs }) => endsAtMs));
   // Peers can extend the primary's lease without an operator leader, so expiry alone is not
   // sufficient.
   return nowMs >= endMs + delayMs && isRuledOut(view) ? 'its lease expired' : null;
+}
+
+/**
+ * An operator that is cut off from the overlay network may merely be unable to hear the primary. It leaves
+ * time for another operator to take over, unless Swarm has lost the primary's node too.
+ */
+function isSilenceInconclusive({ situation, swarm, primary, nowMs }: ClusterView): boolean {
+  const { isCutOff, leadingSinceMs } = situation.observation;
+  if (isCutOff !== true) return false;
+  const isNodeDown = swarm?.nodes.some(
+    ({ id, state }) => id === primary?.nodeId && state === 'down',
+  );
+  return (
+    isNodeDown !== true && nowMs - (primary?.lastSeenMs ?? leadingSinceMs) < CUT_OFF_PATIENCE_MS
+  );
 }
 
 /** Whether it is certain that the primary's peers have not extended its lease. */
@@ -243,7 +248,7 @@ export function describeUnconfirmedPeers(view: ClusterView): string | null {
     return null;
   }
   if (nowMs - situation.observation.leadingSinceMs < LEADER_DISCOVERY_TIMEOUT_MS) return null;
-  if (state.request?.primaryIsDead === true) return null;
+  if (state.request?.primaryIsDead === true || state.contract.peers.length === 0) return null;
   if (state.fenced.includes(primary.name) || isRuledOut(view)) return null;
   return getCurrentFencingQuorum(view).missing || null;
 }
@@ -295,7 +300,16 @@ const hasPrimaryTask = ({ term }: ClusterState, { obeys }: Report): boolean =>
   obeys?.term === term && obeys.task === 'primary';
 
 const isPlannedDowntime = (state: ClusterState, report: Report): boolean =>
-  state.change !== null || isBeingRestarted(state, report) || isWritingShutdownCheckpoint(report);
+  (state.change !== null && !hasPromotionFailed(state, report)) ||
+  isBeingRestarted(state, report) ||
+  isWritingShutdownCheckpoint(report);
+
+/** A server that is still replaying WAL has not failed, however long that takes. */
+const hasPromotionFailed = ({ change }: ClusterState, { problem, postgres }: Report): boolean =>
+  change?.phase === 'promoting' &&
+  change.kind !== 'restore' &&
+  problem !== null &&
+  (postgres.state === 'stopped' || postgres.state === 'unknown');
 
 const isWritingShutdownCheckpoint = ({ postgres, isCheckpointing }: Report): boolean =>
   postgres.state === 'stopping' && isCheckpointing === true;

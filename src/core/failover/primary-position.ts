@@ -14,6 +14,7 @@ import { hasReportGracePeriodElapsed, type ClusterView, type ServerView } from '
 import { mergeConfirmedLsns } from '../replication/confirmed';
 import { type ConfirmedLsns } from '../replication/types';
 import { type PrimaryPosition } from '../state';
+import { findPendingPromotion } from './pending-promotion';
 
 /**
  * The minimum interval between updates of the stored WAL position. The maximum data loss stated in
@@ -124,6 +125,7 @@ export function lastKnownPrimaryLsn(view: ClusterView): Lsn | null {
   const lsn = along(state).furthest(
     observedPrimaryLsn(view),
     recordedLsn,
+    findPendingPromotion(state) === null ? null : state.promotion?.start.lsn,
     reportedLsn,
     ...listUpstreamLsns(view),
   );

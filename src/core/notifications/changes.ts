@@ -29,6 +29,8 @@ export interface Announced {
   readonly problems: Readonly<Record<string, { readonly since: string; readonly isSent: boolean }>>;
   /** The IDs of the failover and the losses that the last status contained. */
   readonly events: readonly string[];
+  /** Set until the cluster has had a status. */
+  readonly isUnseen?: true;
 }
 
 export interface Changes {
@@ -66,22 +68,68 @@ export function findChanges(
   now: string,
 ): Changes {
   const events = [...listFailovers(status), ...listLosses(status)];
-  const notifications = events.filter(({ id }) => before?.events.includes(id) === false);
+  const notifications = events.filter(
+    ({ id }) => before?.isUnseen !== true && before?.events.includes(id) === false,
+  );
   notifications.push(...listDisprovedLosses(before, status, now));
+  const topics = [
+    ...listTopics(status),
+    { ...MANAGEMENT, verdict: 'well', message: 'the operator leader manages the cluster' } as const,
+  ];
+  const { problems, due } = trackTopics(before, topics, { cluster: status.cluster, now });
+  return {
+    announced: { problems, events: events.map(({ id }) => id) },
+    notifications: [...notifications, ...due],
+  };
+}
+
+/** Announces a cluster whose status stays unknown, and keeps what is known about it. */
+export function findChangesWithoutStatus(
+  before: Announced | undefined,
+  cluster: string,
+  now: string,
+): Changes {
+  const { problems, due } = trackTopics(before, [MANAGEMENT], { cluster, now });
+  return {
+    announced: {
+      ...(before ?? { events: [], isUnseen: true }),
+      problems: { ...before?.problems, ...problems },
+    },
+    notifications: due,
+  };
+}
+
+const MANAGEMENT: Topic = {
+  name: 'management',
+  verdict: 'failing',
+  delayMs: MINUTE_MS,
+  summary: 'the cluster is not managed',
+  recovery: 'the cluster is managed again',
+  message:
+    'the cluster has no failover, because its records are missing or unreadable. Run: pgswarm doctor',
+  runbook: runbookOf('OperatorLeader'),
+};
+
+function trackTopics(
+  before: Announced | undefined,
+  topics: readonly Topic[],
+  { cluster, now }: { readonly cluster: string; readonly now: string },
+): { readonly problems: Announced['problems']; readonly due: readonly Notification[] } {
   const problems: Record<string, Announced['problems'][string]> = {};
-  for (const topic of listTopics(status)) {
+  const due: Notification[] = [];
+  for (const topic of topics) {
     const known = before?.problems[topic.name];
     if (known?.isSent === true) {
       if (topic.verdict !== 'well') problems[topic.name] = known;
-      else notifications.push(describe('recovery', topic, { ...known, status, now }));
+      else due.push(describe('recovery', topic, { ...known, cluster, now }));
     } else if (topic.verdict === 'failing') {
       const since = known?.since ?? now;
       const isSent = Date.parse(now) - Date.parse(since) >= topic.delayMs;
       problems[topic.name] = { since, isSent };
-      if (isSent) notifications.push(describe('problem', topic, { since, status, now }));
+      if (isSent) due.push(describe('problem', topic, { since, cluster, now }));
     }
   }
-  return { announced: { problems, events: events.map(({ id }) => id) }, notifications };
+  return { problems, due };
 }
 
 /** Something whose failure and recovery are announced. */
@@ -115,9 +163,12 @@ const WARNING_TOPICS: readonly WarningTopic[] = [
   },
 ];
 
+const FAILOVER_TOPIC = 'failover-readiness';
+
 export const hasAnnouncedProblem = ({ problems }: Announced): boolean =>
   Object.entries(problems).some(
-    ([name, { isSent }]) => isSent && WARNING_TOPICS.every((topic) => topic.name !== name),
+    ([name, { isSent }]) =>
+      isSent && name !== FAILOVER_TOPIC && WARNING_TOPICS.every((topic) => topic.name !== name),
   );
 
 function listTopics(status: ClusterStatus): readonly Topic[] {
@@ -144,7 +195,23 @@ function listTopics(status: ClusterStatus): readonly Topic[] {
     }
     return { ...clients, ...texts, verdict: clients.verdict === 'well' ? 'well' : 'unknown' };
   });
-  return [...topics, ...warned];
+  return [...topics, ...warned, buildFailoverTopic(status, topics)];
+}
+
+/** Without a primary, `Ready` says why no standby takes over. */
+function buildFailoverTopic({ warnings }: ClusterStatus, topics: readonly Topic[]): Topic {
+  const warning = warnings?.find(({ reason }) => reason === 'FailoverUnavailable');
+  const isReady = topics.some(({ name, verdict }) => name === 'Ready' && verdict === 'well');
+  const verdict = warning === undefined ? 'well' : 'failing';
+  return {
+    name: FAILOVER_TOPIC,
+    verdict: isReady ? verdict : 'unknown',
+    delayMs: 10 * MINUTE_MS,
+    summary: 'automatic failover is unavailable',
+    recovery: 'automatic failover is no longer blocked',
+    message: warning?.message ?? 'the cause has ended',
+    runbook: runbookOf('ServersReady'),
+  };
 }
 
 /** An unavailable server makes many conditions False, but only `Ready` or `ServersReady` announce it. */
@@ -159,15 +226,15 @@ function describe(
   { name: type, summary, recovery, message, runbook }: Topic,
   {
     since,
-    status,
+    cluster,
     now,
-  }: { readonly since: string; readonly status: ClusterStatus; readonly now: string },
+  }: { readonly since: string; readonly cluster: string; readonly now: string },
 ): Notification {
   const isProblem = kind === 'problem';
   return {
-    id: `${status.cluster}/${type}/${since}/${kind}`,
+    id: `${cluster}/${type}/${since}/${kind}`,
     kind,
-    cluster: status.cluster,
+    cluster,
     at: isProblem ? since : now,
     summary: isProblem ? summary : recovery,
     message,

@@ -1,6 +1,12 @@
 /** The stored record from which any operator leader can continue to send notifications. */
 import { type ClusterStatus } from '../status';
-import { findChanges, hasAnnouncedProblem, type Announced, type Notification } from './changes';
+import {
+  findChanges,
+  findChangesWithoutStatus,
+  hasAnnouncedProblem,
+  type Announced,
+  type Notification,
+} from './changes';
 
 /** If a receiver is unavailable for long, it gets only this many of the newest notifications. */
 export const MAX_QUEUED = 100;
@@ -32,8 +38,10 @@ export function queueChanges(
   for (const [cluster, status] of statuses) {
     const before = Object.hasOwn(ledger.clusters, cluster) ? ledger.clusters[cluster] : undefined;
     const { announced, notifications } =
-      status === null ? { announced: before, notifications: [] } : findChanges(before, status, now);
-    if (announced !== undefined) clusters[cluster] = announced;
+      status === null
+        ? findChangesWithoutStatus(before, cluster, now)
+        : findChanges(before, status, now);
+    clusters[cluster] = announced;
     queue.push(...notifications.map((notification) => ({ notification, deliveredTo: [] })));
   }
   return { clusters, queue };

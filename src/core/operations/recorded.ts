@@ -34,7 +34,7 @@ const findHalts: Finder = ({ cluster, paused, rollback }) => [
       ] as const)),
 ];
 
-const findRoleChange: Finder = ({ change }) => {
+const findRoleChange: Finder = ({ cluster, change }) => {
   // The promotion that ends a restore is a phase of the restore.
   if (change === null || change.kind === 'restore') return [];
   const { kind, from, to, phase } = change;
@@ -48,7 +48,9 @@ const findRoleChange: Finder = ({ change }) => {
       cancel:
         phase === 'electing'
           ? `It cannot be cancelled, and ends when a standby is promoted or ${from} returns or is restored.`
-          : MUST_FINISH,
+          : phase === 'promoting'
+            ? `If it does not end, choose another primary with: pgswarm promote ${cluster} SERVER`
+            : MUST_FINISH,
     },
   ];
 };
@@ -80,7 +82,7 @@ const findRestore: Finder = ({ cluster, restore, change }) => {
       servers: [restore.server],
       cancel:
         restore.decision === 'accepted'
-          ? 'It cannot be cancelled, because it has been accepted.'
+          ? `It has been accepted. If ${restore.server} is lost, return to a standby's data with: pgswarm promote ${cluster} SERVER --accept-data-loss --primary-is-dead`
           : cancelWith(`restore ${cluster} --undo`),
     },
   ];

@@ -42,6 +42,7 @@ const URGENT: Cell = { verdict: 'allow', because: 'the request may be needed to 
 const INTERRUPTS = wait('the request would interrupt it');
 const NEEDS_SERVERS = wait('the request needs servers that keep running');
 const ROLES_CHANGING = refuse('the primary is being changed');
+const UNLESS_STUCK = wait('a forced request replaces a promotion that does not end');
 const ONLY_ONE = queued(refuse('only one can run at a time'));
 const MUST_MATCH_SOURCE = refuse('the data must match the source until the cutover');
 const DATA_CHANGING = refuse('the data directories are being replaced');
@@ -71,7 +72,13 @@ const SWITCHOVER: Row = {
   ...cells(ALLOW, 'import', 'undecidedUpgrade'),
 };
 
-const PROMOTE: Row = { ...SWITCHOVER, ...cells(URGENT, 'update', 'restart', 'reclone') };
+const PROMOTE: Row = {
+  ...SWITCHOVER,
+  ...cells(URGENT, 'update', 'restart', 'reclone'),
+  failover: except(wait('the primary has failed'), PROMOTING, UNLESS_STUCK),
+  switchover: except(ROLES_CHANGING, PROMOTING, UNLESS_STUCK),
+  restore: except(INTERRUPTS, PROMOTING, UNLESS_STUCK),
+};
 
 const UPDATE: Row = {
   ...HALTED,

@@ -3,6 +3,7 @@
  * Leadership depends only on Swarm's store, which uses the nodes' own network. A leader with a
  * broken overlay would therefore remain the leader, and mistake healthy primaries for failed ones.
  */
+import { type ClusterView } from '../situation';
 import { isBroken, isCutOff, lastWorkedAtMs, reportedLinks } from './links';
 import { type Link, type OverlayView } from './links';
 
@@ -18,17 +19,23 @@ export interface Resignation {
   readonly because: string;
 }
 
-/** `primaryNodes` contains the host names of the nodes that run a primary. */
+/**
+ * `primaryNodes` contains the host names of the nodes that run a primary. `hearsNoCluster` means that this
+ * operator has had time to hear from the servers, but hears no primary and no peer.
+ */
 export function findResignation(
   view: OverlayView,
   primaryNodes: readonly string[],
+  hearsNoCluster = false,
 ): Resignation | null {
   const { self, links } = view;
   if (isCutOff(view)) {
     // If the overlay has failed on all nodes, only a leader on a primary's node can renew its lease.
     const withPrimary = links.find(({ peer }) => primaryNodes.includes(peer.node));
+    const next = hearsNoCluster ? findNextOperator(view) : undefined;
     return {
-      successor: primaryNodes.includes(self.node) ? null : (withPrimary?.peer.node ?? null),
+      successor:
+        next ?? (primaryNodes.includes(self.node) ? null : (withPrimary?.peer.node ?? null)),
       because: 'This operator cannot reach any other operator over the overlay network.',
     };
   }
@@ -50,4 +57,24 @@ function stillReaches(other: Link, lost: Link, { self, nowMs }: OverlayView): bo
   const ageMs = reportedLinks(other, nowMs)[lost.peer.address]?.workedAgeMs ?? null;
   if (ageMs === null || ageMs > CONTACT_MARGIN_MS || other.last === null) return false;
   return other.last.atMs - ageMs > (lastWorkedAtMs(lost, self) ?? -Infinity) + CONTACT_MARGIN_MS;
+}
+
+/** Returns the next operator's node in alphabetical order, so that repeated resignations reach them all. */
+export function findNextOperator({ self, links }: OverlayView): string | undefined {
+  const others = links.map(({ peer }) => peer.node).toSorted();
+  return others.find((node) => node > self.node) ?? others[0];
+}
+
+/** The time in which the servers find a new leader, even if they first try an unreachable operator. */
+const CONTACT_TIMEOUT_MS = 8_000;
+
+/** Whether the leader can neither renew the primary's lease nor replace the primary. */
+export function isOutOfTouch(view: ClusterView): boolean {
+  const { primary, servers, state, nowMs, situation } = view;
+  if (nowMs - situation.observation.leadingSinceMs < CONTACT_TIMEOUT_MS) return false;
+  if (primary?.report !== null) return false;
+  const needed = state.request === null ? (state.contract?.peers ?? []) : [state.request.to];
+  return servers.every(
+    ({ name, report }) => report === null || (needed.length > 0 && !needed.includes(name)),
+  );
 }

@@ -155,10 +155,12 @@ export type AssignedTask =
        */
       readonly accepted?: string;
       /**
-       * Set when a user has chosen this server as the primary with `pgswarm resolve`. The server
-       * must start a new timeline with an ID greater than this value.
+       * Set if the server may have been a primary when it stopped. It must replay only its own WAL, and
+       * start a new timeline with an ID greater than this value.
        */
       readonly forkAbove?: number;
+      /** The highest timeline ID that an earlier primary may have used. A promotion must exceed it. */
+      readonly reservedTimeline?: number;
       /** A step of a major upgrade to run while PostgreSQL serves clients. */
       readonly upgrade?: MajorUpgradeOrder;
     }
@@ -232,7 +234,7 @@ export type AssignedTask =
        * was rolled back.
        */
       readonly isHeld?: true;
-      /** Report `walEndLsn`, because an undo of the major upgrade may need this data. */
+      /** Report `walEndLsn`, because a failover or an undo of the major upgrade may need this data. */
       readonly measuresWal?: true;
       /** How long to wait for the endpoints' open transactions. If absent, the default applies. */
       readonly drainMs?: number;
@@ -258,6 +260,8 @@ export interface LeaseContract {
    * but the operator assumes that it may do so in any stage. See `failover/self-renewal.ts`.
    */
   readonly selfRenewal?: 'announced' | 'active' | 'revoked';
+  /** In assignments and reports, how often the contract has changed in this term; absent means 0. */
+  readonly revision?: number;
 }
 
 /**

@@ -81,6 +81,15 @@ export const shouldDiscardIdentity = (
   deletion?.removeVolumes === true &&
   (spec.sharedStorage === undefined || state?.systemIdentifier === null);
 
+/** Services that have outlived their records keep their UID, and therefore their keys and passwords. */
+export const chooseIdentity = (
+  stored: ClusterIdentity | null,
+  deployedUid: string | undefined,
+): ClusterIdentity | null =>
+  deployedUid === undefined || stored?.uid === deployedUid
+    ? stored
+    : { uid: deployedUid, systemIdentifier: null };
+
 /** Applies a stored identity to a new state record. */
 export const withIdentity = (state: ClusterState, identity: ClusterIdentity): ClusterState => ({
   ...state,

@@ -12,6 +12,7 @@ import {
 } from '../archive/inventory';
 import { formatWalFileName, segmentNumberAtLsn } from '../archive/wal-files';
 import { filterSegmentsByTimelineHistory } from '../archive/lineage-segments';
+import { RESERVED_HISTORY_HASH } from '../replication/reserved-timeline';
 import {
   findTimelineHistory,
   timelineRanges,
@@ -206,7 +207,10 @@ export function planDownload(
   const ancestors = findTimelineHistory(choice.timeline, archive.histories)?.history ?? [];
   const timelines = [...ancestors, choice].map((each) => each.timeline).filter((t) => t >= since);
   const histories = available.filter(
-    ({ file }) => file.kind === 'history' && timelines.includes(file.timeline),
+    ({ file, hash }) =>
+      file.kind === 'history' &&
+      timelines.includes(file.timeline) &&
+      hash !== RESERVED_HISTORY_HASH,
   );
   const conflict = findConflict([...histories, ...segments]);
   if (conflict !== null) return conflict;

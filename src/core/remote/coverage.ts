@@ -14,6 +14,7 @@ import {
 } from '../archive/wal-files';
 import { isSegmentInTimelineHistory } from '../archive/lineage-segments';
 import { advanceLsn, type Lsn } from '../postgres/lsn';
+import { areVersionsInConflict } from '../replication/reserved-timeline';
 import {
   timelineHistoryFileName,
   findTimelineHistory,
@@ -116,7 +117,8 @@ function intactCoverage(
     return blocked('HistoryMissing', `timeline history file ${history} is missing or unreadable`);
   }
   const foreign = [...index.metadata].find(
-    (entry) => entry.endsWith('.history') && (entry > history || index.hashes(entry).size > 1),
+    (entry) =>
+      entry.endsWith('.history') && (entry > history || areVersionsInConflict(index.hashes(entry))),
   );
   if (foreign !== undefined) {
     const message = `${foreign} in the store does not match the cluster's timeline ${timeline}. The store may contain commits that this cluster lacks, for example after a rollback of the Swarm, so do not delete it`;

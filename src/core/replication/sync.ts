@@ -67,6 +67,17 @@ export const listSyncSetMembers = ({ sync }: ClusterState): readonly string[] =>
 
 // ── failover ─────────────────────────────────────────────────────────────────────────────────
 
+/**
+ * Returns the set that has every commit of the current term, or null if there is none. Without a
+ * guarantee, a member has the earlier commits only if it has reached the start of the term.
+ */
+export const getCommitHolders = ({
+  guaranteed,
+  wanted,
+  isInitial,
+}: SyncReplicationState): SyncStandbySet | null =>
+  guaranteed ?? (isInitial === true ? wanted : null);
+
 export interface FailoverQuorum {
   readonly isMet: boolean;
   /** Explains which standbys must still answer, and why; empty if the quorum is met. */

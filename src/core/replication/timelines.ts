@@ -115,12 +115,12 @@ export function findTimelineHistory(
 ): TimelineHistory | null {
   if (timeline === 1) return { timeline, history: [] };
   const own = histories[timeline];
-  if (own !== undefined) return { timeline, history: own };
+  if (own !== undefined && own.length > 0) return { timeline, history: own };
   for (const descendant of Object.values(histories)) {
     const at = descendant.findIndex((left) => left.timeline === timeline);
     if (at >= 0) return { timeline, history: descendant.slice(0, at) };
   }
-  return null;
+  return own === undefined ? null : { timeline, history: own };
 }
 
 /**
@@ -203,11 +203,12 @@ function isConsistentHistory(timeline: number, histories: TimelineHistoryFiles):
   const history = histories[timeline] ?? [];
   return history.every((left, index) => {
     const next = history[index + 1];
-    const known = histories[left.timeline];
+    // An empty history is the placeholder of a reserved timeline.
+    const known = histories[left.timeline] ?? [];
     return (
       left.timeline < (next?.timeline ?? timeline) &&
       (next === undefined || compareLsn(left.endLsn, next.endLsn) <= 0) &&
-      (known === undefined || isSameHistory(known, history.slice(0, index)))
+      (known.length === 0 || isSameHistory(known, history.slice(0, index)))
     );
   });
 }

@@ -5,7 +5,7 @@
  * provide.
  */
 import {
-  assignedLeaseContract,
+  getContractHandshake,
   isLeaseContractAcknowledged,
   isSameLeaseContract,
   restrictLeaseContract,
@@ -93,10 +93,31 @@ export const leaseContractRules: readonly Rule[] = [
     },
     because: ({ next }) => `the failover settings have changed (${describeContract(next)})`,
     steps: ({ next }, view) =>
-      buildStateUpdateSteps(recordLeaseContract(view.state, next), {
+      buildStateUpdateSteps(recordLeaseContract(view.state, next, desiredLeaseContract(view)), {
         summary: `update the failover settings (${describeContract(next)})`,
         message: `failover settings updated (${describeContract(next)})`,
       }),
+  }),
+  rule<{ next: LeaseContract | null }>({
+    id: 'contract-offer',
+    section: 'contract',
+    about:
+      'Sends changed failover settings to the primary under a new revision, so that an earlier report cannot confirm them.',
+    when: (view) => {
+      const next = desiredLeaseContract(view);
+      const sent = getContractHandshake(view.state).offer ?? view.state.contract;
+      const canConfirm = view.primary?.report?.obeys?.task === 'primary';
+      return isSettled(view) && canConfirm && !isSameLeaseContract(next, sent) ? { next } : null;
+    },
+    because: ({ next }) => `the failover settings have changed (${describeContract(next)})`,
+    // No event is recorded, because the confirmation has one.
+    steps: ({ next }, { state }) => [
+      {
+        kind: 'record',
+        next: recordLeaseContract(state, state.contract, next),
+        summary: `send the failover settings to ${state.primary ?? ''}`,
+      },
+    ],
   }),
   rule<{ next: LeaseContract }>({
     id: 'contract-widen',
@@ -105,11 +126,10 @@ export const leaseContractRules: readonly Rule[] = [
       'Records the lease duration and the failover candidates after the primary has confirmed them.',
     when: (view) => {
       const next = desiredLeaseContract(view);
-      const assigned = assignedLeaseContract(view);
       if (!isSettled(view) || next === null || isSameLeaseContract(next, view.state.contract)) {
         return null;
       }
-      return isLeaseContractAcknowledged(view, assigned) ? { next } : null;
+      return isLeaseContractAcknowledged(view) ? { next } : null;
     },
     because: ({ next }, { state }) =>
       `${state.primary ?? ''} has confirmed the failover settings (${describeContract(next)})`,
@@ -128,7 +148,7 @@ export const leaseContractRules: readonly Rule[] = [
       const { contract } = view.state;
       if (!isSettled(view) || contract === null) return null;
       const stage = nextSelfRenewalStage(view, contract);
-      const isDue = stage !== contract.selfRenewal && isLeaseContractAcknowledged(view, contract);
+      const isDue = stage !== contract.selfRenewal && isLeaseContractAcknowledged(view);
       return isDue ? withSelfRenewal(stage, contract) : null;
     },
     because: ({ selfRenewal }, { state }) =>

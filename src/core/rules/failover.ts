@@ -12,10 +12,14 @@ import {
   hasReceivedAllWal,
   type FailoverCandidate,
   type CandidateEvaluation,
+  positionOf,
 } from '../failover/candidates';
 import { describeSplitBrainRisk, getElectionFencingQuorum } from '../failover/fencing-quorum';
+import { isExitReportSufficient } from '../failover/exit-report';
+import { describeForcedPromotion } from '../failover/forced-promotion';
 import { type ControlData } from '../protocol';
 import { formatMissingSlotsWarning } from '../replication/subscribers';
+import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { type RoleChange } from '../state';
 import { hasReportGracePeriodElapsed, type ClusterView } from '../situation';
 import { beginFailover, restartFailoverElection, abortFailover } from '../transitions/roles';
@@ -51,7 +55,9 @@ function fencingEvidence(view: ClusterView, found: ActiveRoleChange | null): str
   if (found !== null && findConfirmedShutdownReport(found.from, found.change) !== null) {
     return `${old} has stopped`;
   }
-  if (haveActiveLeaseHoldersExited(view)) return `the container for ${old} has exited`;
+  if (haveActiveLeaseHoldersExited(view) && isExitReportSufficient(view)) {
+    return `the container for ${old} has exited`;
+  }
   if (contract !== null && isLeaseExpired(view)) return `the lease held by ${old} has expired`;
   return request?.primaryIsDead === true ? `${request.by} confirmed that ${old} is dead` : null;
 }
@@ -69,6 +75,7 @@ function describeMissingPeers(found: Election, view: ClusterView): string {
   const { contract, request } = view.state;
   const isProven =
     contract === null ||
+    (contract.peers.length === 0 && usesSharedStorage(view)) ||
     request?.primaryIsDead === true ||
     findConfirmedShutdownReport(found.from, found.change) !== null ||
     haveAllLeaseHoldersExited(view);
@@ -250,7 +257,12 @@ export const failoverRules: readonly Rule[] = [
     steps: ({ change, candidate, evaluation }, view) => {
       const { name } = candidate.server;
       const proof = proveLosslessPromotion(view, candidate);
-      const named = withNewPrimary(view, withFinalLsns(change, candidate, evaluation, proof), name);
+      const named = withNewPrimary(
+        view,
+        withFinalLsns(change, candidate, evaluation, proof),
+        name,
+        positionOf(candidate),
+      );
       const subscriptions = findSubscriptionsAtRisk({ ...view, state: named }, view.state.term, [
         view.primary,
       ]);
@@ -300,15 +312,17 @@ export const failoverRules: readonly Rule[] = [
     },
     because: (found, view) => {
       const { change, evaluation } = found;
+      const advice =
+        found.phaseAgeMs > 2 * view.spec.failover.ttlMs ? describeForcedPromotion(view) : '';
       if (change.harmless === null) {
         if (isSelfRenewingOutOfReach(view)) return describeSelfRenewalRisk(view);
-        return `${change.from} may still be accepting writes: its lease has not expired, and its shutdown has not been confirmed`;
+        return `${change.from} may still be accepting writes: its lease has not expired, and its shutdown has not been confirmed${advice}`;
       }
       const damage = describeDamageWait(found, view);
       if (damage !== null) return `waiting briefly for ${change.from} to return, because ${damage}`;
       const missing = evaluation.eligible.length === 0 ? '' : describeMissingPeers(found, view);
       return missing === ''
-        ? `waiting for the standbys to report their WAL positions: ${describeRejections(evaluation)}`
+        ? `waiting for the standbys to report their WAL positions: ${describeRejections(evaluation)}${advice}`
         : `${describeSplitBrainRisk(view, missing)} (${describeRejections(evaluation)})`;
     },
     condition: { type: 'Ready', reason: 'Electing' },
@@ -320,8 +334,8 @@ export const failoverRules: readonly Rule[] = [
     about:
       'The primary has failed and no standby can be promoted without data loss. The failover waits for an eligible server or for manual intervention.',
     when: election,
-    because: ({ change, evaluation }, { spec }) =>
-      `${change.from} is unavailable (${change.reason}, ${change.startedAt}) and no standby can be promoted safely: ${describeRejections(evaluation)}. Waiting for ${change.from} or an eligible standby to return. To accept data loss, run: pgswarm promote ${spec.cluster} SERVER --accept-data-loss`,
+    because: ({ change, evaluation }, view) =>
+      `${change.from} is unavailable (${change.reason}, ${change.startedAt}) and no standby can be promoted safely: ${describeRejections(evaluation)}. Waiting for ${change.from} or an eligible standby to return${describeForcedPromotion(view)}`,
     condition: { type: 'Ready', reason: 'NoCandidate' },
   }),
   rule<PrimaryFailure & { evaluation: CandidateEvaluation }>({
@@ -333,8 +347,8 @@ export const failoverRules: readonly Rule[] = [
       const loss = detectPrimaryFailure(view);
       return loss === null ? null : { ...loss, evaluation: evaluateFailoverCandidates(view) };
     },
-    because: ({ reason, evaluation }, { state }) =>
-      `${state.primary ?? ''} is unavailable (${reason}) and no standby can be promoted: ${describeRejections(evaluation) || 'there is no other server'}`,
+    because: ({ reason, evaluation }, view) =>
+      `${view.state.primary ?? ''} is unavailable (${reason}) and no standby can be promoted: ${describeRejections(evaluation) || 'there is no other server'}${describeForcedPromotion(view)}`,
     condition: { type: 'Ready', reason: 'NoCandidate' },
   }),
   rule<string>({

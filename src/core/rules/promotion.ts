@@ -1,6 +1,10 @@
 /** Rules that promote the new primary, which is the final phase of every role change. */
 import { initialLeaseContract } from '../failover/contract';
+import { describeForcedPromotion } from '../failover/forced-promotion';
+import { buildPendingPromotion, isPromotionOverdue } from '../failover/pending-promotion';
 import { type PostgresReport } from '../protocol';
+import { type WalPosition } from '../replication/types';
+import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { type ServerView, type ClusterView } from '../situation';
 import { findSubscriptionsAtRisk } from '../replication/lost-changes';
 import { canAcknowledgeCommits, describeSyncSet } from '../replication/sync';
@@ -74,13 +78,20 @@ export function withNewPrimary(
   view: ClusterView,
   change: RoleChange,
   primary: string,
+  start: WalPosition,
 ): ClusterState {
-  return recordNewPrimary(view.state, change, {
+  const next = recordNewPrimary(view.state, change, {
     primary,
     contract: initialLeaseContract(view, primary),
     sync: syncStateForNewPrimary(view, primary),
     override: overrideFor(view, change, primary),
   });
+  if (usesSharedStorage(view)) return next;
+  return {
+    ...next,
+    sync: next.sync.wanted === null ? next.sync : { ...next.sync, isInitial: true },
+    promotion: buildPendingPromotion(view, { ...change, to: primary }, start),
+  };
 }
 
 /**
@@ -213,9 +224,9 @@ export const promotionWaitRules: readonly Rule[] = [
     about:
       'The new primary is being promoted. All other changes to the cluster are deferred until the promotion completes.',
     when: (view) => findRoleChangeInPhase(view, 'promoting'),
-    because: ({ change, to }) => {
+    because: ({ change, to }, view) => {
       const problem = to?.report?.problem;
-      return `${change.to ?? ''} is being promoted${problem == null ? '' : `; ${problem.message}`}`;
+      return `${change.to ?? ''} is being promoted${problem == null ? '' : `; ${problem.message}`}${isPromotionOverdue(view) ? describeForcedPromotion(view) : ''}`;
     },
     condition: { type: 'Ready', reason: 'Promoting' },
     blocks: true,

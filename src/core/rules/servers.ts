@@ -1,4 +1,5 @@
 /** Rules that check the volumes and PostgreSQL health of a running cluster's servers. */
+import { describeForcedPromotion, isOutageUnattended } from '../failover/forced-promotion';
 import { chooseUpstream, buildUpstreamStatus } from '../replication/cascade';
 import { hasDelayedReplay } from '../replication/delayed';
 import { type VolumeTag } from '../protocol';
@@ -79,11 +80,12 @@ export const serverRules: readonly Rule[] = [
         ? primary
         : null,
     because: (server, view) =>
-      server.report === null
+      (server.report === null
         ? describeUnresponsiveServer(server, view)
         : (server.report.problem?.message ??
           findDataVolumeProblem(server, view) ??
-          `${server.name} is ${server.report.busy ?? server.report.postgres.state}`),
+          `${server.name} is ${server.report.busy ?? server.report.postgres.state}`)) +
+      (isOutageUnattended(view) ? describeForcedPromotion(view) : ''),
     condition: ({ report }) => ({
       type: 'Ready',
       reason: report === null ? 'PrimaryUnknown' : (report.problem?.reason ?? 'PrimaryStarting'),

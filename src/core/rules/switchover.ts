@@ -10,8 +10,8 @@
  */
 import { hasDelayedReplay } from '../replication/delayed';
 import { listSlotsPendingSync, formatMissingSlotsWarning } from '../replication/subscribers';
-import { type Lsn } from '../postgres/lsn';
 import { hasReached, type Position, positionAt } from '../postgres/position';
+import { type WalPosition } from '../replication/types';
 import {
   usesSharedStorage,
   findSharedStorageTakeoverBlocker,
@@ -90,7 +90,7 @@ function stopFailure(found: ActiveRoleChange, view: ClusterView): string | null 
 }
 
 export const switchoverRules: readonly Rule[] = [
-  rule<ActiveRoleChange & { lsn: Lsn }>({
+  rule<ActiveRoleChange & { end: WalPosition }>({
     id: 'switchover-promote',
     section: 'switchover',
     about:
@@ -99,13 +99,13 @@ export const switchoverRules: readonly Rule[] = [
       const found = findRoleChangeInPhase(view, 'stopping');
       const end = found === null ? null : endOfWal(found);
       if (found === null || end === null || hasTargetBecomeDelayed(found)) return null;
-      return hasReplayedTo(found.to, end, view) ? { ...found, lsn: end.lsn } : null;
+      return hasReplayedTo(found.to, end, view) ? { ...found, end } : null;
     },
-    because: ({ change, lsn }) =>
+    because: ({ change, end: { lsn } }) =>
       `${change.from} has stopped at ${lsn} and ${change.to} has replayed all of its WAL`,
-    steps: ({ change, lsn }, view) =>
+    steps: ({ change, end: { timeline, lsn } }, view) =>
       buildStateUpdateSteps(
-        withNewPrimary(view, { ...change, shutdownLsn: lsn }, change.to ?? ''),
+        withNewPrimary(view, { ...change, shutdownLsn: lsn }, change.to ?? '', { timeline, lsn }),
         {
           summary: `promote ${change.to}`,
           message: `${change.from} stopped at ${lsn}; promoting ${change.to}, which has replayed all WAL`,

@@ -5,7 +5,7 @@
  */
 import { preferredUpstream } from '../replication/cascade';
 import { type PrimaryReport } from '../protocol';
-import { type ClusterView, type ServerView } from '../situation';
+import { type ClusterView } from '../situation';
 import { type SyncReplicationSpec } from '../spec/spec';
 import { type ClusterState, type SyncReplicationState } from '../state';
 import {
@@ -27,7 +27,6 @@ import { isRetiring } from '../membership/removal';
 import { chooseDurability, findDurabilityBlocker } from '../membership/durability';
 import { isContainerBeingReplaced } from '../swarm/drift';
 import { isChangingNode } from '../membership/placement';
-import { isAnyPromotable } from '../failover/contract';
 import { type Reason } from '../reasons';
 import { formatCount, pluralize } from '../plural';
 
@@ -62,19 +61,10 @@ function stepOf(view: ClusterView): SyncStep | null {
     .map((server) => ({
       ...toSyncCandidate(server, view, report),
       ...lastResortField(server, view, primary),
-      ...(wouldBlockFailover(server, view) ? { isCaughtUp: false } : {}),
       isBeingReplaced: isContainerBeingReplaced(server, view) || isChangingNode(server, view),
     }));
   const durability = { active: view.spec.replication.synchronous, declared: declaredOf(view) };
   return nextSyncStep(sync, raisedSyncSet(durability, candidates, sync.wanted), report);
-}
-
-/** A failover needs the synchronous standbys' positions, but accepts them only from its candidates. */
-function wouldBlockFailover({ name }: ServerView, view: ClusterView): boolean {
-  const { sync, contract, primary } = view.state;
-  if (sync.guaranteed === null || contract?.peers.includes(name) !== false) return false;
-  const streaming = view.servers.filter((each) => each.name !== primary && each.asStandby !== null);
-  return isAnyPromotable([...contract.peers, ...streaming.map((each) => each.name)], view);
 }
 
 const declaredOf = ({ situation }: ClusterView): SyncReplicationSpec | null =>

@@ -128,7 +128,7 @@ export function computeReliabilityEstimates(
 function canFailOver(fault: FailureScenario, spec: Spec, layout: ClusterLayout | null): boolean {
   if (layout === null) return true;
   if (fault === 'container') {
-    return !renewsOwnLease(layout) || spec.replication.synchronous !== null;
+    return !renewsOwnLease(layout) || areAllCommitsSynchronous(spec);
   }
   return (
     quorumCaveat(spec, layout) === null &&
@@ -136,15 +136,18 @@ function canFailOver(fault: FailureScenario, spec: Spec, layout: ClusterLayout |
   );
 }
 
-function quorumCaveat({ replication }: Spec, layout: ClusterLayout | null): string | null {
+const areAllCommitsSynchronous = (spec: Spec): boolean =>
+  spec.replication.synchronous !== null && describeAsyncCommitRisk(spec) === null;
+
+function quorumCaveat(spec: Spec, layout: ClusterLayout | null): string | null {
   if (layout === null) return null;
   const node = findPrimaryNode(layout);
   if (node === undefined || !isNeededForQuorum(node, layout.nodes)) return null;
   const caveat = `not possible if node ${node.hostname} fails, because the Swarm would lose quorum`;
   if (!renewsOwnLease(layout)) return caveat;
-  return replication.synchronous === null
-    ? `${caveat}. If the container exits, Swarm restarts it, and the server remains the primary`
-    : `${caveat}. If the container exits, the failover waits until Swarm reports the exit, even beyond the worst-case time`;
+  return areAllCommitsSynchronous(spec)
+    ? `${caveat}. If the container exits, the failover waits until Swarm reports the exit, even beyond the worst-case time`
+    : `${caveat}. If the container exits, Swarm restarts it, and the server remains the primary`;
 }
 
 const renewsOwnLease = (layout: ClusterLayout | null): boolean =>
@@ -211,10 +214,11 @@ function nodeLost({ failover, sharedStorage }: Spec): DurationRange {
 }
 
 /**
- * Estimates the downtime when the primary's container exits. In the worst case, Swarm does not
- * report the exit and failover waits for the lease to expire.
+ * Estimates the downtime when the primary's container exits. The failover waits for the lease
+ * to expire if Swarm does not report the exit, or if the primary can commit without a standby.
  */
 function containerEnded(spec: Spec): DurationRange {
+  if (!areAllCommitsSynchronous(spec)) return nodeLost(spec);
   const { failover } = spec;
   const detectionMs = (ms: number): number => Math.max(ms, failover.delayMs);
   return {

@@ -499,7 +499,7 @@ export interface PostgresCluster {
        */
       diskTimeout?: string;
       /**
-       * Failover priority of each server. If several candidates are equally up to date, the one with the highest priority is promoted. A server with priority 0 is never promoted. The default priority is 100.
+       * Failover priority of each server. If several candidates are equally up to date, the one with the highest priority is promoted. A server with priority 0 is promoted only on request. The default priority is 100.
        */
       priorities?: {
         /**

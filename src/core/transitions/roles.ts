@@ -5,8 +5,10 @@
  * This directory contains all transitions of the state record. Rules decide when a transition
  * happens, and the functions here compute the new record.
  */
+import { combineContracts, getContractHandshake, isSameLeaseContract } from '../failover/contract';
 import { markImportAfterFailover } from '../import/task';
 import { type LeaseContract, type VolumeTag } from '../protocol';
+import { getCommitHolders } from '../replication/sync';
 import {
   MAX_STORED_EVENTS,
   type ClusterEvent,
@@ -230,7 +232,7 @@ export function recordNewPrimary(
 ): ClusterState {
   const isLossAccepted = state.request?.acceptsLoss === true;
   const isUnguarded =
-    change.kind === 'failover' && (state.sync.guaranteed === null || isLossAccepted);
+    change.kind === 'failover' && (getCommitHolders(state.sync) === null || isLossAccepted);
   return {
     ...state,
     ...next,
@@ -296,8 +298,7 @@ export function finishRoleChange(
       ? { terms, reason: change.reason, ...summarizeDataLossForTerms(state.losses, terms) }
       : { lostBytes: 0, ...(kind === 'restore' ? { loss: 'unknown' as const } : {}) };
   return {
-    ...(kind === 'failover' ? markImportAfterFailover(state) : state),
-    timeline,
+    ...recordTimeline(kind === 'failover' ? markImportAfterFailover(state) : state, timeline),
     change: null,
     refusal: null,
     request: state.request?.to === to ? null : state.request,
@@ -323,11 +324,20 @@ export function recordWritesResumed(state: ClusterState, writeGapMs: number | nu
   return { ...state, lastChange: { ...last, writeGapMs } };
 }
 
+/** Records a contract, and offers `desired` to the primary if it is a different one. */
 export function recordLeaseContract(
   state: ClusterState,
   contract: LeaseContract | null,
+  desired = contract,
 ): ClusterState {
-  return { ...state, contract };
+  const before = getContractHandshake(state);
+  const offer = isSameLeaseContract(contract, desired) ? null : desired;
+  const isSame = isSameLeaseContract(
+    combineContracts(state.contract, before.offer),
+    combineContracts(contract, offer),
+  );
+  const revision = before.revision + (isSame ? 0 : 1);
+  return { ...state, contract, contractHandshake: { term: state.term, revision, offer } };
 }
 
 /**
@@ -339,7 +349,8 @@ export function clearPrimaryOverride(state: ClusterState): ClusterState {
 }
 
 export function recordTimeline(state: ClusterState, timeline: number): ClusterState {
-  return { ...state, timeline };
+  const { promotion: _, ...rest } = state;
+  return { ...(state.sync.isInitial === true ? state : rest), timeline };
 }
 
 /**

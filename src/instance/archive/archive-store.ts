@@ -35,6 +35,10 @@ import {
 } from '../../core/archive/stored-files';
 import { formatWalFileName, type WalFile } from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';
+import {
+  RESERVED_HISTORY_HASH,
+  areVersionsInConflict,
+} from '../../core/replication/reserved-timeline';
 import { ensureArchiveFormatFile, assertSupportedArchiveFormat } from './format-file';
 import { WalCatalogue } from './catalogue';
 import { detectWalFileCorruption } from './checksum';
@@ -462,6 +466,9 @@ export class ArchiveStore {
     if (same === undefined) {
       const others = await this.#filterExisting(known);
       if (others.length === 0 || this.#options.mayDiffer(file)) return false;
+      if (!areVersionsInConflict([hash, ...others.map((other) => other.hash)])) {
+        return hash === RESERVED_HISTORY_HASH;
+      }
       // The archived version can be the damaged one. Its repair can produce this version.
       if (this.checker !== null) for (const other of others) await this.#verify(other);
       if (!others.some((other) => this.#catalogue.includes(other))) {

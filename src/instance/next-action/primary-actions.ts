@@ -43,7 +43,7 @@ export function planPrimaryActions(
       if (postgres.isWarm === true) return [{ kind: 'stop' }];
       if (!facts.mayPromote) return [];
       // Set the synchronous standbys first, so that they apply to the first commit after promotion.
-      return [...planSyncStandbyUpdate(facts, task.sync), { kind: 'promote' }];
+      return [planSyncStandbyUpdate(facts, task.sync)[0] ?? { kind: 'promote' }];
     case 'primary':
       return [
         // Update `synchronized_standby_slots` first. A standby must not become synchronous while

@@ -104,7 +104,10 @@ export async function findAndRecordWalMismatch(
 ): Promise<Lsn | null> {
   const { log, postgres, state } = context;
   const { dataVolume } = context.environment;
-  if (postgres.report.state !== 'stopped' || !postgres.report.standbySignal) return null;
+  if (postgres.report.state !== 'stopped') return null;
+  // Before 0.5.0, two servers that were promoted at the same LSN could choose the same timeline ID.
+  const isOwnTimelineShared = findForkPoint(lineage, upstreamContext.timelineInfo) === 'endless';
+  if (!postgres.report.standbySignal && !isOwnTimelineShared) return null;
   if (await hasBackupLabel(dataDirectory(dataVolume))) return null;
   try {
     const own = { ...lineage, wal: await getWalDirectory(context) };

@@ -21,6 +21,7 @@ import { filterSegmentsByTimelineHistory } from '../../core/archive/lineage-segm
 import { OperatingError } from '../../core/errors';
 import { offsetInSegment } from '../../core/postgres/lsn';
 import { OPEN_SEGMENT_PREFIX, OWNER_MARKER_PREFIX } from '../../core/remote/items';
+import { areVersionsInConflict } from '../../core/replication/reserved-timeline';
 import { findTimelineHistory, type TimelineHistory } from '../../core/replication/timelines';
 import { type WalArchiveReader } from '../archive/archive';
 import { type WorkerRunContext } from '../workers/worker';
@@ -101,7 +102,7 @@ function requireSameTimelines({ location, archive, end }: WalHistoryCheckInput):
     const isForeign =
       own === undefined
         ? file.timeline > end.timeline
-        : [...location.index.hashes(entry)].some((hash) => hash !== own);
+        : areVersionsInConflict([...location.index.hashes(entry), own]);
     if (isForeign) throw conflict(location, `file ${entry} does not match the local archive`);
   }
 }

@@ -2,6 +2,7 @@
  * Runs the control loop for one cluster on the operator leader. All state that the next leader
  * needs is kept in the store.
  */
+import { isOutOfTouch } from '../../core/overlay/resignation';
 import { type LoginRotation } from '../../core/postgres/types';
 import { isPasswordUnverified } from '../../core/recovery/passwords';
 import { createActor, type Actor } from 'xstate';
@@ -82,6 +83,8 @@ export interface ControllerPorts {
    * primary must not last longer than that.
    */
   readonly leadingLeftMs: () => number;
+  /** Returns the UID of each cluster that has services. */
+  readonly deployedClusters?: () => Promise<ReadonlyMap<string, string>>;
   /** Long-term event history. If absent, only the events in the state record are kept. */
   readonly journal?: EventJournal;
   /** Called when the cluster's records have been deleted. */
@@ -151,6 +154,7 @@ export class ClusterController implements ClusterReconcileLoop {
     this.#records = new ClusterRecords({
       cluster,
       store,
+      deployedUid: async () => (await ports.deployedClusters?.())?.get(cluster),
       assertLeading: (state) => this.#assertLeading(state),
       onRecordsUpdated: (record, state) => {
         this.#memory.applyEvent({ kind: 'records', record, state });
@@ -233,6 +237,22 @@ export class ClusterController implements ClusterReconcileLoop {
   /** ID of the primary's node, or null if there is no primary. */
   get primaryNode(): string | null {
     return this.#memory.view()?.primary?.nodeId ?? null;
+  }
+
+  /** Whether this leader has never heard from a server, although the cluster has data. */
+  get isUnheard(): boolean {
+    const view = this.#memory.view();
+    return (
+      view === null ||
+      (view.state.primary !== null &&
+        view.situation.record.deletion === null &&
+        view.servers.every(({ lastReport }) => lastReport === null))
+    );
+  }
+
+  get isOutOfTouch(): boolean {
+    const view = this.#memory.view();
+    return view !== null && isOutOfTouch(view);
   }
 
   /** Whether the owner role's password differs from the password that pgswarm generated. */

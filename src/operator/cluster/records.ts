@@ -10,6 +10,7 @@ import { type Store, type StoredRecord } from '../../core/ports';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState, type ClusterIdentity } from '../../core/state';
 import {
+  chooseIdentity,
   deletedClusterIdentity,
   shouldDiscardIdentity,
   identityRecordName,
@@ -25,6 +26,8 @@ const STORE_CALL_TIMEOUT_MS = 4_000;
 export interface ClusterRecordsPorts {
   readonly cluster: string;
   readonly store: Store;
+  /** Returns the UID on the cluster's services, if it has any. */
+  readonly deployedUid?: () => Promise<string | undefined>;
   /** Throws if this operator is no longer allowed to write. */
   readonly assertLeading: (state: ClusterState) => void;
   /** Called synchronously after each read or write, before other code can use the old state. */
@@ -132,8 +135,9 @@ export class ClusterRecords {
   async #put(next: ClusterState): Promise<StoredRecord<ClusterState>> {
     const { store, cluster } = this.#ports;
     if (this.#state !== null) return await store.update(this.#state, next);
-    const identity = await store.read<ClusterIdentity>(identityRecordName(cluster));
-    const first = identity === null ? next : withIdentity(next, identity.value);
+    const stored = await store.read<ClusterIdentity>(identityRecordName(cluster));
+    const identity = chooseIdentity(stored?.value ?? null, await this.#ports.deployedUid?.());
+    const first = identity === null ? next : withIdentity(next, identity);
     return await store.create(stateRecordName(cluster), first, { [CLUSTER_LABEL]: cluster });
   }
 

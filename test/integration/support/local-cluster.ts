@@ -128,10 +128,10 @@ export class LocalCluster<Name extends string> {
     this.leader.assign(this.#primary, task, options);
   }
 
-  async promote(name: Name): Promise<void> {
+  async promote(name: Name, changes: Parameters<typeof primaryWith>[0] = {}): Promise<void> {
     this.leader.nextTerm();
     this.#primary = name;
-    this.leader.assign(name, primaryWith({ slots: this.#slots() }));
+    this.tell({}, changes);
     await this.until(name, isPrimary);
   }
 

@@ -397,6 +397,7 @@ export class Place {
         collectDiagnostics: never,
         createSecret: never,
         attachedTo: () => Promise.resolve(null),
+        deployedClusters: () => Promise.resolve(new Map()),
         directReports: () => Promise.resolve([]),
         execute: (request) =>
           executeLocally(request, (server) => ({

@@ -13,6 +13,8 @@ export class Fitness implements Checker {
   /** The WAL branch of the most recent recorded primary. */
   #branch: Branch | null = null;
 
+  #isForced = false;
+
   constructor(truth: Truth) {
     this.#truth = truth;
   }
@@ -22,6 +24,11 @@ export class Fitness implements Checker {
       case 'writable': {
         const { server } = happening;
         if (server === this.#truth.state?.primary) this.#branch = this.#branchOf(server);
+        return null;
+      }
+      case 'state': {
+        const { before, after } = happening;
+        if (before?.term !== after.term) this.#isForced = before?.request?.acceptsLoss === true;
         return null;
       }
       case 'promoted':
@@ -52,13 +59,13 @@ export class Fitness implements Checker {
       return `${server} is promoted with the system identifier ${systemIdentifier}, not ${String(state?.systemIdentifier)}`;
     }
     const isPart = this.#branch === null || contains({ branch: this.#branch, lsn: Infinity }, from);
-    return isPart
+    return isPart || this.#isForced
       ? null
       : `${server} is promoted at ${positionText(from)}, which the primary never had`;
   }
 }
 
-/** A server chosen as primary must have reported as a standby and must not be delayed. */
+/** A server chosen as primary must have reported the end of its WAL, and must not be delayed. */
 function unfitlyNamed({
   situation,
   decision,
@@ -69,7 +76,8 @@ function unfitlyNamed({
     if (term === situation.state.term || situation.state.term === 0 || primary === null) continue;
     if (situation.record.spec.sharedStorage !== undefined) continue;
     const postgres = situation.observation.reports[primary]?.report.postgres;
-    if (postgres?.state !== 'standby') {
+    const isMeasured = situation.observation.reports[primary]?.report.walEndLsn !== undefined;
+    if (postgres?.state !== 'standby' && !isMeasured) {
       return `${decision.rule} chose ${primary}, which is ${postgres?.state ?? 'unknown'}`;
     }
     // A synchronous standby becomes delayed only after another has taken its place.

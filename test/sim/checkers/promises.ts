@@ -11,6 +11,7 @@ export class Promises {
    * began.
    */
   #isGuaranteed = false;
+  #isLossAccepted = false;
 
   constructor(truth: Truth) {
     this.#truth = truth;
@@ -25,6 +26,7 @@ export class Promises {
         const { before, after } = happening;
         if (before !== null && after.term > before.term) {
           const isAccepted = before.request?.acceptsLoss === true;
+          this.#isLossAccepted = isAccepted;
           this.#isGuaranteed = before.sync.guaranteed !== null && !isAccepted;
         }
         return;
@@ -61,7 +63,7 @@ export class Promises {
   }
 
   #mayLose(): boolean {
-    return !this.#isGuaranteed && !this.#isRequired;
+    return this.#isLossAccepted || (!this.#isGuaranteed && !this.#isRequired);
   }
 
   get #isRequired(): boolean {

@@ -52,7 +52,7 @@ export function startOperator(options: OperatorOptions): RunningOperator {
     onView: (view, isConfirmed) => operator.noticeOverlay(view, isConfirmed),
   });
   const leadership: LeaderElection = new LeaderElection({
-    isCutOff: () => overlay.isCutOff(),
+    isImpaired: () => overlay.isCutOff(),
     store,
     clock,
     log,

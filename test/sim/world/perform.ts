@@ -113,7 +113,8 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
   'start-standby': startStandby,
   promote: async ({ model, postgres, state }) => {
     const task = state.values.assignment?.task;
-    model.highestArchivedTimeline = task?.kind === 'primary' ? (task.forkAbove ?? 0) : 0;
+    model.highestArchivedTimeline =
+      task?.kind === 'primary' ? Math.max(task.forkAbove ?? 0, task.reservedTimeline ?? 0) : 0;
     await postgres.promote();
   },
   stop: async ({ postgres }) => await postgres.stop(),

@@ -1,0 +1,99 @@
+/**
+ * Keeps track of a promotion until its timeline is recorded. If the chosen server fails before then, its
+ * successor must have the WAL with which the term began, and must not reuse a timeline ID.
+ */
+import { positionAt } from '../postgres/position';
+import { type AssignedTask } from '../protocol';
+import { type WalPosition } from '../replication/types';
+import { type ClusterView, type ServerView } from '../situation';
+import { type ClusterState, type PendingPromotion, type RoleChange } from '../state';
+
+/** After this long, the old primary prepares to take over again. */
+const PROMOTION_OVERDUE_MS = 5_000;
+
+export const findPendingPromotion = ({
+  promotion,
+  term,
+  timeline,
+}: ClusterState): PendingPromotion | null =>
+  promotion?.term === term && (timeline ?? 0) <= promotion.reservedTimeline ? promotion : null;
+
+/** The start of the term also matters after the promotion, until the synchronous standbys have followed it. */
+export function findTermStart(state: ClusterState): PendingPromotion | null {
+  const { promotion, term, sync } = state;
+  const isUnfollowed =
+    promotion?.term === term && sync.isInitial === true && sync.guaranteed === null;
+  return isUnfollowed ? promotion : findPendingPromotion(state);
+}
+
+export function buildPendingPromotion(
+  view: ClusterView,
+  change: RoleChange,
+  start: WalPosition,
+): PendingPromotion {
+  const { state, servers } = view;
+  const before = findPendingPromotion(state);
+  const used =
+    before === null
+      ? (state.timeline ?? 0) + (change.earlierTerms?.length ?? 0)
+      : before.reservedTimeline + (isUnpromoted(view) && hasAnsweredRollCall(view) ? 0 : 1);
+  return {
+    term: state.term + 1,
+    start,
+    reservedTimeline: Math.max(used, start.timeline),
+    fallback: change.cause === 'unusable' ? null : change.from,
+    isStopped: servers.some(({ name, asStandby }) => name === change.to && asStandby === null),
+  };
+}
+
+/** PostgreSQL removes `standby.signal` before it writes a history file or accepts a write. */
+export const isUnpromoted = ({ state, primary }: ClusterView): boolean =>
+  findPendingPromotion(state) !== null &&
+  primary?.report?.postgres.state === 'stopped' &&
+  primary.report.postgres.standbySignal;
+
+export const hasAnsweredRollCall = ({ state: { change }, primary }: ClusterView): boolean =>
+  change !== null && primary?.report?.obeys?.rollCall === change.id;
+
+export const isPromotionOverdue = ({ state, nowMs, situation }: ClusterView): boolean =>
+  state.change?.phase === 'promoting' &&
+  nowMs - (situation.observation.phaseSinceMs ?? nowMs) >= PROMOTION_OVERDUE_MS;
+
+export function buildTimelineFields(
+  state: ClusterState,
+): Pick<Extract<AssignedTask, { kind: 'primary' }>, 'forkAbove' | 'reservedTimeline'> {
+  const pending = findPendingPromotion(state);
+  if (pending === null) return {};
+  const { start, reservedTimeline, isStopped } = pending;
+  return {
+    ...(isStopped ? { forkAbove: start.timeline } : {}),
+    ...(reservedTimeline > start.timeline ? { reservedTimeline } : {}),
+  };
+}
+
+/**
+ * Whether a stopped server is kept ready to take over. It cannot start as a standby without comparing its
+ * WAL with a primary's, so it would otherwise never become a candidate.
+ */
+export function isStoppedCandidate(
+  { name, report }: ServerView,
+  { state, primary }: ClusterView,
+): boolean {
+  if (report?.postgres.state !== 'stopped' || primary?.asPrimary != null) return false;
+  if (state.reclones?.[name] !== undefined || report.restored !== null) return false;
+  if (report.postgres.standbySignal) return false;
+  const isForced = state.request?.to === name && state.request.acceptsLoss;
+  return isForced || findTermStart(state)?.fallback === name;
+}
+
+/** Returns the measured end of such a server's WAL, or null. */
+export function findStoppedCandidateEnd(server: ServerView, view: ClusterView): WalPosition | null {
+  const { postgres, obeys, walEndLsn } = server.report ?? {};
+  if (postgres?.state !== 'stopped' || postgres.control === null || walEndLsn === undefined) {
+    return null;
+  }
+  const isHeld = obeys?.task === 'stop' && obeys.term === view.state.term;
+  return isHeld && isStoppedCandidate(server, view)
+    ? positionAt(postgres.control, walEndLsn)
+    : null;
+}

@@ -1,0 +1,50 @@
+/** Warns while the primary is running but could not be replaced, although the spec asks for that. */
+import { hasDelayedReplay } from '../replication/delayed';
+import { type ClusterView } from '../situation';
+import { computeManagerQuorum, describeManagerQuorum } from '../what-if/managers';
+import { evaluateFailoverCandidates } from './candidates';
+import { isFencingQuorumReachable } from './fencing-quorum';
+import { failoverPriority } from './priority';
+
+export function describeUnavailableFailover(view: ClusterView): string | null {
+  const { spec, state, primary, servers } = view;
+  if (spec.failover.mode === 'manual' || primary?.asPrimary == null || state.change !== null) {
+    return null;
+  }
+  const isExpected = servers.some(
+    (each) =>
+      each !== primary && !hasDelayedReplay(each.spec) && failoverPriority(each.name, view) > 0,
+  );
+  const obstacle = isExpected ? (findManagerObstacle(view) ?? findClusterObstacle(view)) : null;
+  return obstacle === null
+    ? null
+    : `${primary.name} would not be replaced if its node failed (${obstacle}).`;
+}
+
+/** A Swarm with fewer than three managers has the warning `TooFewManagers` instead. */
+function findManagerObstacle({ swarm, primary }: ClusterView): string | null {
+  const [nodes, own] = [swarm?.nodes ?? [], primary?.nodeId ?? ''];
+  const quorum = computeManagerQuorum(nodes, [own]);
+  if (quorum.all < 3) return null;
+  if (!quorum.haveQuorum) return `the Swarm would have ${describeManagerQuorum(quorum)}`;
+  const hasOperator = nodes.some(
+    ({ id, isManager, state, availability }) =>
+      id !== own && isManager && state === 'ready' && availability !== 'drain',
+  );
+  return hasOperator ? null : 'the other managers are drained, so they run no operator';
+}
+
+function findClusterObstacle(view: ClusterView): string | null {
+  if (view.state.paused !== null) return 'the cluster is paused';
+  if (view.state.contract === null) return 'it has not confirmed the failover settings';
+  if (!isFencingQuorumReachable(view)) return 'too few standbys are reporting';
+  // A promise only delays a failover.
+  const servers = view.servers.map((each) => ({
+    ...each,
+    report: each.report && { ...each.report, promiseLeftMs: null },
+  }));
+  const { eligible, rejected } = evaluateFailoverCandidates({ ...view, servers });
+  return eligible.length > 0
+    ? null
+    : rejected.map(({ server, because }) => `${server}: ${because}`).join('; ');
+}

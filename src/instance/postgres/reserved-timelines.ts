@@ -1,0 +1,33 @@
+/** Makes a promotion skip the timeline IDs that other servers may have used. */
+import { readdir, readFile, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { fallbackIfNotFound, pathExists } from '../../adapters/files/missing';
+import { writeFileDurably } from '../../adapters/postgres/durable-files';
+import { parseWalFileName } from '../../core/archive/wal-files';
+import { RESERVED_HISTORY } from '../../core/replication/reserved-timeline';
+import { timelineHistoryFileName } from '../../core/replication/timelines';
+
+/** PostgreSQL prefers an archived history file to these placeholders. */
+export async function reserveTimelines(
+  dataDirectory: string,
+  current: number,
+  reserved: number,
+): Promise<void> {
+  for (let timeline = current + 1; timeline <= reserved; timeline += 1) {
+    const path = join(dataDirectory, 'pg_wal', timelineHistoryFileName(timeline));
+    if (!(await pathExists(path))) await writeFileDurably(path, RESERVED_HISTORY);
+  }
+}
+
+/** A standby cannot start if its highest timeline is a placeholder, which an interrupted promotion leaves. */
+export async function removeUnusedReservations(dataDirectory: string): Promise<void> {
+  const directory = join(dataDirectory, 'pg_wal');
+  const names = await readdir(directory).catch(fallbackIfNotFound([]));
+  for (const name of names
+    .filter((each) => parseWalFileName(each)?.kind === 'history')
+    .toSorted()
+    .toReversed()) {
+    if ((await readFile(join(directory, name), 'utf8')) !== RESERVED_HISTORY) return;
+    await rm(join(directory, name));
+  }
+}

@@ -1,0 +1,56 @@
+/** pg2 is promoted and commits unseen. Another server then takes over at the same LSN. */
+import { expect } from 'chai';
+import { settingsWith } from './support/assignments';
+import { findBinDirectory, runAs } from './support/instance-process';
+import { eventually, LocalCluster } from './support/local-cluster';
+
+const NAMES = ['pg1', 'pg2', 'pg3'] as const;
+const CASES = [
+  ['a standby skips the reserved ID', 'pg3', { reservedTimeline: 2 }, 3],
+  ['the stopped primary skips the reserved ID', 'pg1', { reservedTimeline: 2, forkAbove: 1 }, 3],
+  ['an earlier operator reserves no ID', 'pg3', {}, 2],
+] as const;
+
+describe('a second promotion at one LSN', function () {
+  this.timeout(300_000);
+
+  for (const [title, successor, fields, timeline] of CASES) {
+    it(`leaves the same rows on every server if ${title}`, async function () {
+      const binDirectory = findBinDirectory();
+      if (binDirectory === null || runAs() === null) this.skip();
+      const servers = await LocalCluster.create(binDirectory, NAMES, settingsWith({}));
+      try {
+        await servers.write(10);
+        await servers.leader.stopFor('pg2', 'pg1');
+        await servers.promote('pg2');
+        await servers.write(20);
+        await servers.at('pg2').die();
+
+        await servers.promote(successor, fields);
+        await servers.write(2000);
+        expect(servers.leader.last(successor)?.postgres).to.include({ timeline });
+        servers.tellToFollow('pg2');
+        await servers.at('pg2').start();
+        for (const name of NAMES.filter((each) => each !== successor)) {
+          await servers.follow(name);
+          await servers.expectSameRows(name);
+        }
+        expect(await servers.at('pg2').sql('select count(*) from numbers')).to.equal('2010');
+        expect(servers.leader.last('pg2')?.divergence?.transactions).to.be.at.least(1);
+
+        await servers.leader.stopFor('pg2', successor);
+        await servers.promote('pg2');
+        await servers.write(5);
+        await servers.follow(successor);
+        await servers.expectSameRows(successor);
+        const unarchived =
+          "select count(*) from pg_ls_archive_statusdir() where name like '%.ready'";
+        for (const name of NAMES) {
+          await eventually(async () => (await servers.at(name).sql(unarchived)) === '0');
+        }
+      } finally {
+        await servers.end();
+      }
+    });
+  }
+});
