@@ -4,6 +4,7 @@ import { loadavg } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
+import { huntInSimulation } from '../sim/farm';
 import { keptPlace } from './kept';
 import { layoutText, parseLayout } from './layout';
 import { live, type Course, type Outcome } from './live';
@@ -90,6 +91,7 @@ async function main(): Promise<number> {
     logs: join(FOLDER, values.logs),
   };
   const outcomes: Outcome[] = [];
+  const simulated: number[] = [];
   const left = listCourses(values);
   const isLate = (): boolean =>
     performance.now() - beganMs > Number(values.minutes) * 60_000 ||
@@ -103,6 +105,9 @@ async function main(): Promise<number> {
       }
       if (isLate()) return;
       outcomes.push(await liveAndTell(course, { ...farm, beginning: await beginningOf(course) }));
+      if (values.hunt && values.minutes !== 'Infinity') {
+        simulated.push(await huntInSimulation(course.seed));
+      }
     }
   };
   await Promise.all(Array.from({ length: Number(values.jobs) }, work));
@@ -115,7 +120,11 @@ async function main(): Promise<number> {
   console.log(
     `${outcomes.length} lives, ${count} steps, ${minutes} minutes: ${failed} with a difference`,
   );
-  return failed === 0 ? 0 : 1;
+  const violations = simulated.reduce((sum, each) => sum + each, 0);
+  if (simulated.length > 0) {
+    console.log(`${simulated.length} rounds of the simulation: ${violations} violations`);
+  }
+  return failed + violations === 0 ? 0 : 1;
 }
 
 interface Farm {

@@ -51,7 +51,7 @@ const VERSION_SENSITIVE = words(`
   tablespaces-restored settings standby-timeline contents restore-subscriptions restore-summaries
   incremental logical-replication declared roles every-parameter parameter-forms diverged-wal
   rewind-after-crash fill-segment major-upgrade-obstacles monitoring activity hba-lines wal-check
-  restore restore-unstartable
+  restore restore-unstartable reserved-timeline
 `);
 
 /** These test features that PostgreSQL 15 lacks. */
@@ -163,7 +163,7 @@ const simulation = (): Queue => ({
 });
 
 const coreSimulation = (): Queue => ({
-  jobs: [coreSeeds(), ...words('eligibility small-swarms').map(simulationJob)],
+  jobs: [coreSeeds(), ...words('exhaustive eligibility small-swarms').map(simulationJob)],
 });
 
 /** Each lab runs its files in a fixed order, so a file always has the same predecessor. */

@@ -3,6 +3,7 @@ import { spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { type Family } from './families';
 import { type Violation } from './run';
 import { LOADER } from '../support/loader';
 
@@ -10,8 +11,7 @@ export interface FarmOptions {
   readonly from: number;
   readonly seeds: number;
   readonly servers: 2 | 3 | null;
-  /** Runs pairs of cluster files instead of faults. */
-  readonly edits?: boolean;
+  readonly family?: Family;
   readonly onViolation: (violation: Violation) => void;
 }
 
@@ -68,16 +68,13 @@ async function runWorker(
   const end = options.from + options.seeds;
   const step = SEEDS_PER_PROCESS * workers;
   for (let from = options.from + index; from < end; from += step) {
-    const { servers, edits = false } = options;
-    await runProgram(
-      [from, Math.min(from + step, end), workers, servers ?? 0, Number(edits)],
-      take,
-    );
+    const { servers, family = 'faults' } = options;
+    await runProgram([family, from, Math.min(from + step, end), workers, servers ?? 0], take);
   }
 }
 
 async function runProgram(
-  plan: readonly number[],
+  plan: readonly (number | string)[],
   take: (line: SeedResult) => void,
 ): Promise<void> {
   const child = spawn(process.execPath, [...NODE_OPTIONS, WORKER, ...plan.map(String)], {
@@ -90,4 +87,28 @@ async function runProgram(
     child.once('close', resolve);
   });
   if (code !== 0) throw new Error(`a simulation worker exited with code ${String(code)}`);
+}
+
+const HUNT_SEEDS = 5;
+
+/** Runs a few seeds of each family for one life of the hunt, and returns the number of violations. */
+export async function huntInSimulation(life: number): Promise<number> {
+  let count = 0;
+  for (const family of ['faults', 'edits', 'lasting'] as const) {
+    const flag = family === 'faults' ? '' : ` --${family}`;
+    const onViolation = ({ seed, invariant, what }: Violation): void => {
+      count += 1;
+      console.log(
+        `WRONG simulation, ${invariant}: ${what}\nTo reproduce: npm run sim --${flag} --replay ${seed} --trace`,
+      );
+    };
+    await runSeedsInParallel({
+      family,
+      from: life * HUNT_SEEDS,
+      seeds: HUNT_SEEDS,
+      servers: null,
+      onViolation,
+    });
+  }
+  return count;
 }

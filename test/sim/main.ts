@@ -1,8 +1,8 @@
 /** `npm run sim` runs a range of seeds, or replays one seed with an optional trace. */
 import { parseArgs } from 'node:util';
-import { runEditSeed } from './edits/run';
+import { FAMILIES } from './families';
 import { runSeedsInParallel, type FarmOptions } from './farm';
-import { runSeed, type Outcome, type RunOptions, type Violation } from './run';
+import { type Outcome, type RunOptions, type Violation } from './run';
 
 async function main(): Promise<number> {
   const { values } = parseArgs({
@@ -12,17 +12,18 @@ async function main(): Promise<number> {
       servers: { type: 'string' },
       replay: { type: 'string' },
       trace: { type: 'boolean', default: false },
+      lasting: { type: 'boolean', default: false },
       edits: { type: 'boolean', default: false },
     },
   });
   const servers = values.servers === undefined ? null : values.servers === '2' ? 2 : 3;
-  const { edits } = values;
-  const run: Run = async (seed, trace) =>
-    await (edits
-      ? runEditSeed(seed, trace)
-      : runSeed(seed, { servers, trace, storage: 'some', managers: 'some' }));
+  const family = (['edits', 'lasting'] as const).find((name) => values[name]) ?? 'faults';
+  const run: Run = async (seed, trace) => await FAMILIES[family](seed, { servers, trace });
   return values.replay === undefined
-    ? await runMany({ from: Number(values.from), seeds: Number(values.seeds), servers, edits }, run)
+    ? await runMany(
+        { from: Number(values.from), seeds: Number(values.seeds), servers, family },
+        run,
+      )
     : await replay(Number(values.replay), run, values.trace ? print : null);
 }
 
@@ -36,7 +37,7 @@ async function replay(seed: number, run: Run, trace: RunOptions['trace']): Promi
 }
 
 async function runMany(options: Omit<FarmOptions, 'onViolation'>, run: Run): Promise<number> {
-  const { seeds } = options;
+  const { seeds, family = 'faults' } = options;
   const beganAtMs = performance.now();
   const onViolation = (violation: Violation): void => console.log(formatViolation(violation));
   const { violations, events, simulatedMs } = await runSeedsInParallel({
@@ -49,7 +50,7 @@ async function runMany(options: Omit<FarmOptions, 'onViolation'>, run: Run): Pro
     `${seeds} seeds in ${seconds.toFixed(0)} s: ${hours.toFixed(1)} simulated hours, ${perSeed} events per seed, ${violations.length} violations`,
   );
   const [first] = violations;
-  if (first !== undefined) await showLast(first, run, options.edits === true ? '--edits ' : '');
+  if (first !== undefined) await showLast(first, run, family === 'faults' ? '' : `--${family} `);
   return violations.length === 0 ? 0 : 1;
 }
 

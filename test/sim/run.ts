@@ -48,7 +48,11 @@ export interface RunOptions {
   /** The length of the fault injection period. The default is 40 s. */
   readonly faultsMs?: number;
   /** Runs once the cluster has started, before any random faults. */
-  readonly prelude?: (world: World) => Promise<void>;
+  readonly prelude?: (
+    world: World,
+    fail: (invariant: string, what: string) => void,
+  ) => Promise<void>;
+  readonly nodes?: readonly string[] | undefined;
   /** The nodes that are managers; `some` gives some seeds a small Swarm. By default, all are. */
   readonly managers?: readonly string[] | 'some';
   /** Restricts checking to this invariant. */
@@ -112,6 +116,7 @@ export async function runSeed(seed: number, options: RunOptions): Promise<Outcom
     seed,
     spec: specFor(random, options),
     managers: managersFor(seed, options),
+    nodes: options.nodes,
     trace: options.trace,
   });
   observeDecisions((node, situation, decision) =>
@@ -139,7 +144,7 @@ export async function runSeed(seed: number, options: RunOptions): Promise<Outcom
   await waitForConvergence(world, SETTLE_MAX_MS, (what) =>
     fail('L1', `the cluster did not start: ${what}`),
   );
-  await options.prelude?.(world);
+  await options.prelude?.(world, fail);
   const faultsMs = options.faultsMs ?? SAFETY_MS;
   const planned = faultsMs === 0 ? [] : planFaults(random, faultsMs, options.faults ?? null);
   if (options.faults === undefined) scheduleDelayedStandby(world, random.fork('late'));

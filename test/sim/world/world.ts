@@ -1,4 +1,4 @@
-/** The simulated environment: three machines, their network and their processes. */
+/** The simulated environment: machines, their network and their processes. */
 import { type Log } from '../../../src/adapters/log';
 import { OPERATOR_PORT, specRecordName, stateRecordName } from '../../../src/core/names';
 import { type Spec, type SpecRecord } from '../../../src/core/spec/spec';
@@ -32,6 +32,8 @@ export interface WorldOptions {
   readonly spec: Spec;
   /** The nodes that start as managers. By default, all do. */
   readonly managers?: readonly string[] | undefined;
+  /** By default, there are three. */
+  readonly nodes?: readonly string[] | undefined;
   readonly trace: Tracer | null;
 }
 
@@ -57,14 +59,14 @@ export class World {
   #managers: readonly string[];
   #ids = 0;
 
-  constructor({ seed, spec, trace, managers = NODES }: WorldOptions) {
+  constructor({ seed, spec, trace, nodes = NODES, managers = nodes }: WorldOptions) {
     this.#managers = managers;
     this.random = new Random(seed);
     this.#trace = trace;
     this.cluster = spec.cluster;
     this.network = new Network(this.scheduler, this.random.fork('network'));
-    this.nodes = NODES.map((name, index) => new SimNode(name, operatorAddress(index), this));
-    this.operatorAddresses = NODES.map(
+    this.nodes = nodes.map((name, index) => new SimNode(name, operatorAddress(index), this));
+    this.operatorAddresses = nodes.map(
       (_, index) => `${operatorAddress(index)}:${String(OPERATOR_PORT)}`,
     );
     this.raft = new Raft({
@@ -82,7 +84,7 @@ export class World {
       this.#schedule(service, isRemoved),
     );
     this.swarm.nodes.push(
-      ...NODES.map((hostname, index) => ({
+      ...nodes.map((hostname, index) => ({
         id: `id-${hostname}`,
         hostname,
         labels: {},

@@ -1,0 +1,46 @@
+/** Visits every state of three small protocols. PGSWARM_SEARCH_EVENTS bounds the outside events. */
+import { expect } from 'chai';
+import { electionModel } from './exhaustive/elections';
+import { handshakeModel } from './exhaustive/handshake';
+import { leaseModel } from './exhaustive/leases';
+import { search, type Model } from './exhaustive/search';
+
+const EVENTS = Number(process.env['PGSWARM_SEARCH_EVENTS'] ?? 3);
+
+/** `isGoal` shows that the protocol is not safe merely because it does nothing. */
+function expectSafe<State>(model: Model<State>, isGoal: (state: State) => boolean): void {
+  const { states, violations } = search(model);
+  console.log(`    ${states.length} states`);
+  expect(violations, violations.join('\n')).to.have.lengthOf(0);
+  expect(states.some(isGoal), 'the goal is reached').to.equal(true);
+}
+
+describe('an exhaustive search', function () {
+  this.timeout(30 * 60_000);
+
+  for (const standbys of [['pg2'], ['pg2', 'pg3'], ['pg2', 'pg3', 'pg4']]) {
+    it(`finds no unsafe contract with ${standbys.join(', ')}`, () => {
+      expectSafe(
+        handshakeModel(standbys, EVENTS),
+        ({ leader: { record } }) => record.contract === undefined && 'contractHandshake' in record,
+      );
+    });
+  }
+
+  for (const standbys of [['pg2'], ['pg2', 'pg3']]) {
+    it(`finds no promotion during a lease with ${standbys.join(', ')}`, () => {
+      expectSafe(leaseModel(standbys), ({ leader }) => leader.record.primary === 'pg2');
+    });
+  }
+
+  for (const mode of ['any', 'first'] as const) {
+    for (const priority of [100, 0]) {
+      it(`finds no lost or blocked commit in mode ${mode} with a priority of ${priority}`, () => {
+        expectSafe(
+          electionModel(mode, { pg3: priority }, EVENTS),
+          ({ record }) => record.sync?.guaranteed?.names.join() === 'pg3',
+        );
+      });
+    }
+  }
+});

@@ -1,0 +1,14 @@
+/** The kinds of random scenario. A family and a seed determine a run. */
+import { runEditSeed } from './edits/run';
+import { runLastingSeed } from './lasting/run';
+import { runSeed, type Outcome, type RunOptions } from './run';
+
+type Run = (seed: number, options: Pick<RunOptions, 'servers' | 'trace'>) => Promise<Outcome>;
+
+export const FAMILIES = {
+  faults: (seed, options) => runSeed(seed, { ...options, storage: 'some', managers: 'some' }),
+  edits: (seed, { trace }) => runEditSeed(seed, trace),
+  lasting: runLastingSeed,
+} as const satisfies Record<string, Run>;
+
+export type Family = keyof typeof FAMILIES;

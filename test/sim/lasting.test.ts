@@ -1,0 +1,14 @@
+import { expect } from 'chai';
+import { runSeedsInParallel } from './farm';
+
+describe('clusters whose faults stay in place', () => {
+  it('satisfy all invariants with 100 seeds', async () => {
+    const options = { family: 'lasting', from: 1, seeds: 100, servers: null } as const;
+    const { violations, seeds } = await runSeedsInParallel({
+      ...options,
+      onViolation: () => undefined,
+    });
+    expect(violations, 'npm run sim -- --lasting --replay SEED --trace').to.deep.equal([]);
+    expect(seeds).to.equal(100);
+  }).timeout(60 * 60_000);
+});

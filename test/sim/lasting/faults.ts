@@ -1,0 +1,70 @@
+/** Faults that each affect one node, and last until they are healed. */
+import { type Heal } from '../faults';
+import { FULL_SIZE_TRAFFIC, OVERLAY_TRAFFIC, type Channel } from '../kernel/network';
+import { type SimNode } from '../world/node';
+import { type World } from '../world/world';
+
+export interface LastingFault {
+  readonly name: string;
+  /** Whether the node's operator keeps working. */
+  readonly sparesOperator?: true;
+  readonly begin: (node: SimNode, world: World) => Heal;
+}
+
+export interface OpenFault {
+  readonly fault: LastingFault;
+  readonly node: SimNode;
+  readonly heal: Heal;
+}
+
+const cut =
+  (channels: readonly Channel[] | null): LastingFault['begin'] =>
+  ({ name }, { network, raft }) => {
+    const heals = [
+      network.cut({ channels, from: name, to: null }),
+      network.cut({ channels, from: null, to: name }),
+    ];
+    raft.reconsider();
+    return () => {
+      for (const heal of heals) heal();
+      raft.reconsider();
+    };
+  };
+
+export const CONTAINER_REMOVED: LastingFault = {
+  name: 'container removed',
+  sparesOperator: true,
+  begin: (node) => {
+    node.drain();
+    node.container?.vanish();
+    return () => node.fill();
+  },
+};
+
+export const POWER_LOST: LastingFault = {
+  name: 'power lost',
+  begin: (node) => {
+    node.crash();
+    return () => node.boot();
+  },
+};
+
+export const LASTING_FAULTS: readonly LastingFault[] = [
+  CONTAINER_REMOVED,
+  POWER_LOST,
+  {
+    name: 'PostgreSQL cannot start',
+    sparesOperator: true,
+    begin: ({ postgres }: SimNode) => {
+      if (postgres === null) return () => undefined;
+      postgres.temper.isDiskFull = true;
+      postgres.vanish();
+      return () => {
+        postgres.temper.isDiskFull = false;
+      };
+    },
+  },
+  { name: 'isolated', begin: cut(null) },
+  { name: 'overlay broken', begin: cut(OVERLAY_TRAFFIC) },
+  { name: 'large packets lost', begin: cut(FULL_SIZE_TRAFFIC) },
+];

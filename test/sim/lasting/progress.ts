@@ -1,0 +1,196 @@
+/**
+ * L4: writes resume while the faults remain, unaided if that is safe, and otherwise after the command
+ * that the status names. S15: `Ready`, `Synchronous` and `simulate` promise no more than happens.
+ */
+import { buildClusterView } from '../../../src/core/build-view';
+import { assertNoConflict } from '../../../src/cli/submit-request';
+import { evaluateConditions, type EvaluatedCondition } from '../../../src/core/conditions/verdicts';
+import { errorMessage } from '../../../src/core/errors';
+import { specRecordName } from '../../../src/core/names';
+import { type ClusterState } from '../../../src/core/state';
+import { type ConditionType } from '../../../src/core/rules/rule';
+import { resolveFailureTargets } from '../../../src/core/what-if/failure-targets';
+import { predictFailureImpact } from '../../../src/core/what-if/what-if';
+import { type WorldEvent } from '../world/journal';
+import { type Postgres } from '../world/postgres';
+import { contains, type Position } from '../world/wal';
+import { type World } from '../world/world';
+import { CONTAINER_REMOVED, POWER_LOST, type OpenFault } from './faults';
+
+/** The time within which writes must resume. It includes elections of Swarm and of the operators. */
+export const PROGRESS_MS = 90_000;
+/** Commits count only if they continue for longer than a lease and its extension. */
+const STEADY_MS = 12_000;
+/** A prediction cannot account for a failed manager until Swarm has marked it as down. */
+const NODE_DOWN_MS = 25_000;
+const GAP_MS = 1_000;
+const ADVICE = /pgswarm promote \S+ SERVER((?: --[a-z-]+)*)/;
+
+export class Progress {
+  readonly #world: World;
+  readonly #open: OpenFault[];
+  #decided: (Extract<WorldEvent, { kind: 'decided' }> & { readonly atMs: number }) | null = null;
+  #commit: { readonly at: Position; readonly atMs: number } | null = null;
+
+  constructor(world: World, open: OpenFault[]) {
+    this.#world = world;
+    this.#open = open;
+    world.listen((event, atMs) => {
+      if (event.kind === 'decided') this.#decided = { ...event, atMs };
+      if (event.kind === 'acknowledged') this.#commit = { at: event.at, atMs };
+    });
+  }
+
+  /** Returns the violated invariant and a description, or null. */
+  async check(commandsLeft = 2): Promise<readonly [string, string] | null> {
+    if (await this.#doWritesResume()) return this.#checkSynchronous();
+    const ready = this.#condition('Ready');
+    if (ready?.kind === 'met' && this.#silentMs > STEADY_MS) {
+      return ['S15', 'the cluster is reported as ready, but no commit is acknowledged'];
+    }
+    if (!this.#canServe()) return null;
+    const message = ready?.message ?? 'no operator leads';
+    const flags = ADVICE.exec(message)?.[1];
+    if (commandsLeft === 0) return ['L4', `the named commands had no effect: ${message}`];
+    if (this.#needsNoHelp()) return ['L4', `writes did not resume unaided: ${message}`];
+    if (flags === undefined) return ['L4', `the status names no command: ${message}`];
+    try {
+      this.#promote(flags);
+    } catch (error) {
+      return ['L4', `promote${flags} is refused: ${errorMessage(error)}`];
+    }
+    return await this.check(commandsLeft - 1);
+  }
+
+  get #silentMs(): number {
+    return this.#world.scheduler.nowMs - (this.#commit?.atMs ?? 0);
+  }
+
+  async #doWritesResume(): Promise<boolean> {
+    const { scheduler } = this.#world;
+    let steadyMs = 0;
+    for (let ms = 0; ms < PROGRESS_MS + STEADY_MS && steadyMs < STEADY_MS; ms += GAP_MS) {
+      await scheduler.runFor(GAP_MS);
+      steadyMs = this.#silentMs < GAP_MS ? steadyMs + GAP_MS : 0;
+    }
+    return steadyMs >= STEADY_MS;
+  }
+
+  #condition(name: ConditionType): EvaluatedCondition | undefined {
+    if (this.#decided === null) return undefined;
+    const { situation, decision, atMs } = this.#decided;
+    if (this.#world.scheduler.nowMs - atMs > STEADY_MS) return undefined;
+    const view = buildClusterView(situation, situation.state!);
+    return evaluateConditions(view, decision).find(({ type }) => type === name);
+  }
+
+  #checkSynchronous(): readonly [string, string] | null {
+    const copies = this.#world.nodes.filter(
+      ({ postgres }) => postgres?.data != null && contains(postgres.end, this.#commit!.at),
+    );
+    return this.#condition('Synchronous')?.kind === 'met' && copies.length < 2
+      ? ['S15', 'replication is reported as synchronous, but no standby has the last commit']
+      : null;
+  }
+
+  /** Powers off the primary's node, if `simulate` predicts a failover in that case. */
+  async checkPrediction(): Promise<readonly [string, string] | null> {
+    const world = this.#world;
+    if (this.#open.length === 0) return null;
+    await world.scheduler.runFor(NODE_DOWN_MS - STEADY_MS);
+    if (this.#condition('Ready')?.kind !== 'met') return null;
+    const { situation, node: leadingNode } = this.#decided!;
+    const state = situation.state!;
+    const { node } = world.server(state.primary!)!;
+    const targets = resolveFailureTargets(buildClusterView(situation, state), [node.name]);
+    if (targets.kind !== 'lost') throw new Error(targets.message);
+    if (
+      predictFailureImpact(situation, state, targets.lost, { leadingNode }).outcome !== 'promoted'
+    ) {
+      return null;
+    }
+    world.trace('fault', () => `${node.name} loses power, as simulated`);
+    this.#open.push({ node, fault: POWER_LOST, heal: POWER_LOST.begin(node, world) });
+    for (let ms = 0; ms < PROGRESS_MS; ms += GAP_MS) {
+      await world.scheduler.runFor(GAP_MS);
+      if (world.state?.primary !== state.primary) return null;
+    }
+    return [
+      'S15',
+      `simulate predicted a failover: ${this.#condition('Ready')?.message ?? 'no operator leads'}`,
+    ];
+  }
+
+  /** The servers without a fault whose data is usable by itself, most advanced first. */
+  #survivors(): readonly Postgres[] {
+    return this.#world.nodes
+      .filter((node) => this.#open.every((each) => each.node !== node))
+      .filter(({ volume }) => volume?.markers.isRewindInterrupted === false)
+      .flatMap(({ postgres }) => (postgres?.data?.consistentFrom === null ? postgres : []))
+      .toSorted((a, b) => b.end.branch.timeline - a.end.branch.timeline || b.end.lsn - a.end.lsn);
+  }
+
+  #canServe(): boolean {
+    const { nodes, raft, spec } = this.#world;
+    const hasOperator = nodes.some(
+      (node) =>
+        node.operator !== null &&
+        raft.isServing(node.name) &&
+        this.#open.every((each) => each.node !== node || each.fault.sparesOperator === true),
+    );
+    const needed = spec.replication.synchronous?.durability === 'required' ? 2 : 1;
+    return hasOperator && this.#survivors().length >= needed;
+  }
+
+  #needsNoHelp(): boolean {
+    const state = this.#world.state!;
+    const { mode, priorities } = this.#world.spec.failover;
+    const survivors = this.#survivors();
+    const names = survivors.map(({ server }) => server);
+    if (names.includes(state.primary ?? '')) return true;
+    // A survivor that is behind another cannot know that the rest was never acknowledged.
+    const isFit = ({ server, end, data }: Postgres): boolean =>
+      priorities[server] !== 0 &&
+      data?.isStandby === true &&
+      (state.sync.wanted !== null || end.branch.timeline >= (state.timeline ?? 0)) &&
+      contains(end, this.#commit!.at) &&
+      contains(end, survivors[0]!.end);
+    return mode === 'automatic' && survivors.some(isFit) && haveQuorums(state, names);
+  }
+
+  /** Acts as an administrator, who makes sure that the primary is down before saying so. */
+  #promote(flags: string): void {
+    const world = this.#world;
+    const primaryIsDead = flags.includes('--primary-is-dead');
+    assertNoConflict(world.state!, { kind: 'promote' });
+    if (primaryIsDead) {
+      const { node } = world.server(world.state!.primary!)!;
+      this.#open.push({
+        node,
+        fault: CONTAINER_REMOVED,
+        heal: CONTAINER_REMOVED.begin(node, world),
+      });
+    }
+    const request = {
+      to: this.#survivors()[0]!.server,
+      at: this.#decided!.situation.now,
+      by: 'simulation',
+      acceptsLoss: flags.includes('--accept-data-loss'),
+      primaryIsDead,
+    };
+    world.trace('user', () => `promote ${request.to}${flags}`);
+    world.changeState((state) => ({ ...state, request, refusal: null }));
+    world.swarm.announce('config', specRecordName(world.cluster));
+  }
+}
+
+/** Whether these servers can exclude the primary, and include one that confirmed each commit. */
+function haveQuorums({ contract, sync, change }: ClusterState, names: readonly string[]): boolean {
+  const peers = contract?.peers.filter((name) => names.includes(name)) ?? [];
+  if (peers.length <= (contract?.maySkip ?? 0)) return false;
+  if (sync.wanted === null) return true;
+  const set =
+    sync.guaranteed ??
+    (change?.phase === 'promoting' || sync.isInitial === true ? sync.wanted : null);
+  return set !== null && set.names.filter((name) => !names.includes(name)).length < set.number;
+}
