@@ -3,7 +3,15 @@ import { type Shape } from './cluster';
 import * as diskFaults from './disk-faults';
 import * as faults from './faults';
 import { type Fault } from './faults';
-import { killedWhilePromoting, killedWhileStopping, laggingStandby } from './compound-faults';
+import {
+  isolatedWhilePromoting,
+  killedBesideBrokenOverlay,
+  lostWhilePromoting,
+  unstartableWhilePromoting,
+  killedWhilePromoting,
+  killedWhileStopping,
+  laggingStandby,
+} from './compound-faults';
 
 export interface Cell {
   readonly name: string;
@@ -47,6 +55,11 @@ const leaseGapMs = 6000;
 /** Raft elections were measured at 14 to 20 s. This adds a margin of 3 s. */
 const electionGapMs = 23_000;
 const exitGapMs = 1500;
+
+/** Without synchronous replication, a container's exit does not shorten the wait for the lease. */
+export const gapTargetOf = ({ gapTargetMs }: Cell, { sync }: Shape): number | null =>
+  gapTargetMs === exitGapMs && sync === 'none' ? leaseGapMs : gapTargetMs;
+
 const elsewhere: Leaders = { swarm: 'elsewhere', operator: 'elsewhere' };
 
 const processes: readonly Cell[] = [
@@ -473,6 +486,42 @@ const compound: readonly Cell[] = [
   },
 ];
 
+/** The fault stays in place until writes have resumed. */
+const lastingCell = (name: string, title: string, fault: Fault): Cell => ({
+  ...{ name, title, fault },
+  until: 'written',
+  primary: 'either',
+  gapTargetMs: null,
+  backTargetMs: afterReturnMs,
+});
+
+const lasting: readonly Cell[] = [
+  lastingCell(
+    'target-unstartable',
+    'switchover: new primary cannot start',
+    unstartableWhilePromoting,
+  ),
+  lastingCell(
+    'target-node-kill',
+    "switchover: new primary's node killed while promoting",
+    lostWhilePromoting,
+  ),
+  lastingCell(
+    'target-node-cut',
+    "switchover: new primary's node isolated while promoting",
+    isolatedWhilePromoting,
+  ),
+  {
+    ...lastingCell(
+      'node-kill-overlay',
+      "node killed while the spare manager's overlay fails",
+      killedBesideBrokenOverlay,
+    ),
+    primary: 'moves',
+    needs: { servers: 2 },
+  },
+];
+
 export const CELLS: readonly Cell[] = [
   ...processes,
   ...nodes,
@@ -483,6 +532,7 @@ export const CELLS: readonly Cell[] = [
   ...brokenDisks,
   ...powerLosses,
   ...compound,
+  ...lasting,
 ];
 
 /** Returns the named cells in order. Throws for an unknown name. */

@@ -1,5 +1,5 @@
 /** Faults that occur during another operation or on top of another failure. */
-import { serviceName } from '../../src/core/names';
+import { waitFor } from '../lab/shell';
 import { CLUSTER } from './cluster';
 import { inNode, killContainer, stopReplication, type Fault } from './faults';
 import { type Actor, type Scene } from './scene';
@@ -7,8 +7,7 @@ import { type Actor, type Scene } from './scene';
 /** The default of `failover.maxLag`. */
 const lagBytesMax = 16 * 1024 * 1024;
 const FILLER = 'create table filler as select generate_series(1, 600000) n';
-const settingsFile = '/var/lib/pgswarm/data/pgdata/postgresql.auto.conf';
-const slowEnd = `recovery_end_command = 'sleep 15'`;
+const REMOVE_DELAY = 'sed -i /recovery_end_command/d postgresql.auto.conf';
 
 /** The standbys are too far behind to be promoted, and the primary's container dies. */
 export const laggingStandby: Fault = async (scene) => {
@@ -38,22 +37,73 @@ export const killedWhileStopping: Fault = async (scene) => {
   return release;
 };
 
-/** Slows down the target's promotion and kills its container during it. */
-export const killedWhilePromoting: Fault = async (scene) => {
+/** Starts a switchover whose promotion takes this long, and returns once that has begun. */
+async function beginSlowPromotion(scene: Scene, seconds: number): Promise<Actor> {
   const { deployment } = scene.cluster;
   const target = targetOf(scene);
-  const service = serviceName(CLUSTER, target.server);
-  const change = `cp ${settingsFile} /tmp/before && echo "${slowEnd}" >> ${settingsFile}`;
-  await deployment.inside(service, ['sh', '-c', change]);
+  await inDataDirectory(
+    scene,
+    target,
+    `echo "recovery_end_command = 'sleep ${seconds}'" >> postgresql.auto.conf`,
+  );
   await deployment.asSuperuser(CLUSTER, target.server, 'select pg_reload_conf()');
   scene.cluster.promote(target.server);
   await deployment.untilPhase(CLUSTER, 'promoting');
-  // The saved settings file is lost with the container, so remove the line directly on the volume.
-  const script = `docker kill ${target.container}
-    volume=$(docker volume inspect -f '{{.Mountpoint}}' pgswarm.${CLUSTER}.${target.server}.data)
-    sed -i '/recovery_end_command/d' $volume/pgdata/postgresql.auto.conf`;
-  await inNode(scene.lab, target.node, script);
+  return target;
+}
+
+const inDataDirectory = ({ lab }: Scene, { node, server }: Actor, script: string): Promise<void> =>
+  inNode(
+    lab,
+    node,
+    `cd /var/lib/docker/volumes/pgswarm.${CLUSTER}.${server}.data/_data/pgdata; ${script}`,
+  );
+
+export const killedWhilePromoting: Fault = async (scene) => {
+  const target = await beginSlowPromotion(scene, 15);
+  await inDataDirectory(scene, target, `docker kill ${target.container}; ${REMOVE_DELAY}`);
   return null;
+};
+
+/** The target keeps reporting, but PostgreSQL cannot start without access to `pg_notify`. */
+export const unstartableWhilePromoting: Fault = async (scene) => {
+  const target = await beginSlowPromotion(scene, 15);
+  await inDataDirectory(
+    scene,
+    target,
+    `chmod 0 pg_notify; ${REMOVE_DELAY}; kill -QUIT ${target.postmasterPid}`,
+  );
+  return () => inDataDirectory(scene, target, 'chmod 700 pg_notify');
+};
+
+export const lostWhilePromoting: Fault = async (scene) => {
+  const target = await beginSlowPromotion(scene, 15);
+  await inDataDirectory(scene, target, REMOVE_DELAY);
+  await scene.lab.kill(target.node);
+  return () => scene.lab.start(target.node);
+};
+
+/** The target completes its promotion unseen, so its successor begins at the same LSN. */
+export const isolatedWhilePromoting: Fault = async (scene) => {
+  const target = await beginSlowPromotion(scene, 2);
+  await scene.lab.cut(target.node);
+  await inDataDirectory(scene, target, REMOVE_DELAY);
+  return () => scene.lab.heal(target.node);
+};
+
+/** The primary's node fails while the manager without a server has no overlay network. */
+export const killedBesideBrokenOverlay: Fault = async (scene) => {
+  const { lab, primary, otherNodes } = scene;
+  const spare = otherNodes.find((node) => node !== targetOf(scene).node)!;
+  await lab.cutOverlay(spare);
+  await waitFor('the operator leader to leave the broken node', 60_000, async () =>
+    (await scene.cluster.deployment.leaderNode()) === spare ? undefined : true,
+  );
+  await lab.kill(primary.node);
+  return async () => {
+    await lab.heal(spare);
+    await lab.start(primary.node);
+  };
 };
 
 export function targetOf({ standbys }: Scene): Actor {

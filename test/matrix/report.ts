@@ -1,6 +1,7 @@
 /** Formats the matrix results as one line per repetition and a summary table. */
 import { summarise, type Summary } from '../bench/statistics';
 import { table } from '../bench/table';
+import { gapTargetOf } from './cells';
 import { shapeName } from './cluster';
 import { violations, type Result } from './result';
 
@@ -39,6 +40,7 @@ export const summaryHead = [
 export function summaryRows(results: readonly Result[]): string[][] {
   return groups(results).map((group) => {
     const [{ cell, shape }] = group;
+    const targetMs = gapTargetOf(cell, shape);
     const gap = summarise(group.map(({ gapMs }) => gapMs));
     const back = summarise(group.flatMap(({ backMs }) => backMs ?? []));
     const sum = (valueOf: (result: Result) => number): number =>
@@ -48,7 +50,7 @@ export function summaryRows(results: readonly Result[]): string[][] {
       shapeName(shape),
       String(group.length),
       ...columns(gap, ['median', 'min', 'max']),
-      cell.gapTargetMs === null ? '' : `≤ ${cell.gapTargetMs / 1000}`,
+      targetMs === null ? '' : `≤ ${targetMs / 1000}`,
       ...columns(back, ['median', 'max']),
       String(sum(({ judgement }) => judgement.lost)),
       (sum(({ judgement }) => judgement.durationMs) / 1000).toFixed(3),
