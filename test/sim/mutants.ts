@@ -103,6 +103,12 @@ function withoutSkipping(): Undo {
     initialLeaseContract: strict(contractModule.initialLeaseContract),
     assignedLeaseContract: strict(contractModule.assignedLeaseContract),
     restrictLeaseContract: strict(contractModule.restrictLeaseContract),
+    // The original calls the unmodified functions of its own module.
+    isLeaseContractAcknowledged: (view: ClusterView) =>
+      contractModule.isSameLeaseContract(
+        view.primary?.report?.obeys?.contract ?? null,
+        contractModule.assignedLeaseContract(view),
+      ),
   });
 }
 
@@ -199,7 +205,7 @@ export const MUTANTS: readonly Mutant[] = [
     faults: ['peers have promised, a contract changes, and the primary is cut off'],
     servers: 3,
     ttlMs: 5_000,
-    caughtBy: 68,
+    caughtBy: 66,
     seedsMax: 100,
     // Skipping is disabled, because a promise from one of two peers would otherwise be sufficient.
     install: () =>
@@ -287,7 +293,7 @@ export const MUTANTS: readonly Mutant[] = [
     servers: 2,
     synchronous: null,
     ttlMs: 5_000,
-    caughtBy: 9,
+    caughtBy: 12,
     seedsMax: 60,
     install: () =>
       together(
