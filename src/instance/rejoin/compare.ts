@@ -106,7 +106,9 @@ export async function findAndRecordWalMismatch(
   const { dataVolume } = context.environment;
   if (postgres.report.state !== 'stopped') return null;
   // Before 0.5.0, two servers that were promoted at the same LSN could choose the same timeline ID.
-  const isOwnTimelineShared = findForkPoint(lineage, upstreamContext.timelineInfo) === 'endless';
+  const isOwnTimelineShared =
+    lineage.history.length > 0 &&
+    findForkPoint(lineage, upstreamContext.timelineInfo) === 'endless';
   if (!postgres.report.standbySignal && !isOwnTimelineShared) return null;
   if (await hasBackupLabel(dataDirectory(dataVolume))) return null;
   try {

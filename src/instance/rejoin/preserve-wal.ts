@@ -50,6 +50,17 @@ export async function preserveDivergedWal(
   else state.set({ divergence });
 }
 
+/** Saves the commits of a former primary whose successor has chosen the same timeline ID. */
+export async function preserveOwnTimeline(
+  context: ActionDependencies<'archive' | 'environment' | 'log' | 'postgres' | 'state'>,
+  signal: AbortSignal,
+): Promise<void> {
+  const { report } = context.postgres;
+  if (report.state !== 'stopped' || report.standbySignal || report.control === null) return;
+  const start = (await readLocalWalState(context)).history.at(-1);
+  if (start !== undefined) await preserveDivergedWal(context, start, signal);
+}
+
 /**
  * Returns the term in which the diverged WAL was written. For a former primary, this is its last
  * term as primary. For a standby, it is the term before the current one.

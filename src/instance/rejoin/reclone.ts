@@ -17,7 +17,7 @@ import {
 } from '../volume/volume';
 import { compareWalWithUpstream } from './compare';
 import { type UpstreamComparison } from './rejoin-method';
-import { preserveDivergedWal } from './preserve-wal';
+import { preserveDivergedWal, preserveOwnTimeline } from './preserve-wal';
 import { requireDataVolumeSpace } from './disk-space';
 
 /** Installs the populated staging directory as the volume's data directory. */
@@ -46,6 +46,9 @@ export async function recloneDataDirectory(
   if (!state.values.markers.isRewindInterrupted) {
     const standing = await tryCompareWithUpstream(context, { upstream, requestId }, signal);
     if (standing?.kind === 'diverged') await preserveDivergedWal(context, standing.fork, signal);
+    else if (state.values.markers.strayLsn !== undefined) {
+      await preserveOwnTimeline(context, signal);
+    }
   }
   await refuseSecondOldCopy(context);
   await requireSpaceToReclone(context, upstream);
