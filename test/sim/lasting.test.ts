@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { FAMILIES } from './families';
 import { runSeedsInParallel } from './farm';
 
 describe('clusters whose faults stay in place', () => {
@@ -11,4 +12,13 @@ describe('clusters whose faults stay in place', () => {
     expect(violations, 'npm run sim -- --lasting --replay SEED --trace').to.deep.equal([]);
     expect(seeds).to.equal(100);
   }).timeout(60 * 60_000);
+
+  for (const [seed, title] of [
+    [445033, 'return to a diverged former primary if its successor has acknowledged nothing'],
+  ] as const) {
+    it(title, async () => {
+      const { violation } = await FAMILIES.lasting(seed, { servers: null, trace: null });
+      expect(violation).to.equal(null);
+    });
+  }
 });

@@ -10,8 +10,11 @@ import { type Checker, type Truth } from './checker';
 export class Fitness implements Checker {
   readonly invariant = 'S5';
   readonly #truth: Truth;
-  /** The WAL branch of the most recent recorded primary. */
-  #branch: Branch | null = null;
+  /**
+   * The WAL branch of the most recent recorded primary, preceded by those of its predecessors until it has
+   * acknowledged a commit. Until then, a failed promotion can return to the former primary.
+   */
+  #branches: readonly Branch[] = [];
 
   #isForced = false;
 
@@ -23,7 +26,13 @@ export class Fitness implements Checker {
     switch (happening.kind) {
       case 'writable': {
         const { server } = happening;
-        if (server === this.#truth.state?.primary) this.#branch = this.#branchOf(server);
+        const branch = server === this.#truth.state?.primary ? this.#branchOf(server) : null;
+        if (branch !== null) this.#branches = [...this.#branches, branch];
+        return null;
+      }
+      case 'acknowledged': {
+        const { branch } = happening.at;
+        if (branch === this.#branches.at(-1)) this.#branches = [branch];
         return null;
       }
       case 'state': {
@@ -58,7 +67,9 @@ export class Fitness implements Checker {
     if (systemIdentifier !== state?.systemIdentifier) {
       return `${server} is promoted with the system identifier ${systemIdentifier}, not ${String(state?.systemIdentifier)}`;
     }
-    const isPart = this.#branch === null || contains({ branch: this.#branch, lsn: Infinity }, from);
+    const isPart =
+      this.#branches.length === 0 ||
+      this.#branches.some((branch) => contains({ branch, lsn: Infinity }, from));
     return isPart || this.#isForced
       ? null
       : `${server} is promoted at ${positionText(from)}, which the primary never had`;
