@@ -1,5 +1,8 @@
 /** Archive transfers between peers require the cluster's key and never truncate a file silently. */
+import { setImmediate } from 'node:timers/promises';
 import { expect } from 'chai';
+import sinon from 'sinon';
+import { SignedHttpClient } from '../../src/adapters/control/signed-client';
 import { once } from 'node:events';
 import { type Server } from 'node:http';
 import { type AddressInfo } from 'node:net';
@@ -53,6 +56,7 @@ describe('the peer archive client', () => {
   let server: Server | null = null;
   let client: PeerClient;
   let address = '127.0.0.1';
+  let isListed = true;
 
   async function peer(archive: ArchiveReaderPort, own = key): Promise<void> {
     server = createPeerServer({
@@ -72,11 +76,13 @@ describe('the peer archive client', () => {
       key,
       port,
       resolve: (name) =>
-        name === 'pg2' ? Promise.resolve([address]) : Promise.reject(new Error('ENOTFOUND')),
+        name === 'pg2' && isListed ? Promise.resolve([address]) : Promise.reject(new Error('ENOTFOUND')),
     });
   }
 
   afterEach(() => {
+    isListed = true;
+    sinon.restore();
     client.close();
     server?.closeAllConnections();
     server?.close();
@@ -91,6 +97,18 @@ describe('the peer archive client', () => {
     expect(await client.listArchive('pg3').catch((error: unknown) => error)).to.include({
       code: 'PeerUnknown',
     });
+  });
+
+  it('reaches a running peer whose name DNS has lost', async () => {
+    await peer(whole);
+    await client.listArchive('pg2');
+    isListed = false;
+    sinon.stub(performance, 'now').returns(Number.MAX_SAFE_INTEGER);
+    const requests = sinon.spy(SignedHttpClient.prototype, 'request');
+    expect(await open()).to.equal('unreachable');
+    await requests.firstCall.returnValue;
+    await setImmediate();
+    expect(await client.listArchive('pg2')).to.deep.equal(holdings);
   });
 
   it('lists an archive with 1,000 timelines', async () => {

@@ -110,6 +110,8 @@ export class PeerClient {
   readonly #cachedAddresses = new Map<string, readonly string[]>();
   readonly #preparedAtMs = new Map<string, number>();
   readonly #resolved = new Map<string, { addresses: readonly string[]; untilMs: number }>();
+  /** The peers that DNS does not know, but that answered the last probe at their former address. */
+  readonly #unlisted = new Map<string, readonly string[]>();
 
   constructor({ cluster, key, port = PEER_PORT, resolve }: PeerClientOptions) {
     this.#exchange = new SignedHttpClient(cluster, key);
@@ -317,9 +319,33 @@ export class PeerClient {
     const cached = this.#resolved.get(peer);
     if (cached !== undefined && performance.now() < cached.untilMs) return cached.addresses;
     const lookUp = this.#lookUp(peer);
-    const addresses = await awaitWithTimeout(PEER_TIMEOUT_MS, lookUp, () => unknownPeerError(peer));
+    const addresses = await awaitWithTimeout(PEER_TIMEOUT_MS, lookUp, () => unknownPeerError(peer)).then(
+      (found) => {
+        this.#unlisted.delete(peer);
+        return found;
+      },
+      (error: unknown) => {
+        void this.#probeUnlisted(peer, cached?.addresses[0]);
+        const answering = this.#unlisted.get(peer);
+        if (answering === undefined) throw error;
+        return answering;
+      },
+    );
     this.#resolved.set(peer, { addresses, untilMs: performance.now() + DNS_CACHE_TTL_MS });
     return addresses;
+  }
+
+  /**
+   * Swarm's DNS can lose the name of a running container. Usually the peer is down, however, and a
+   * promotion must not wait for it, so no caller awaits this probe.
+   */
+  async #probeUnlisted(peer: string, host: string | undefined): Promise<void> {
+    if (host === undefined) return;
+    const body = JSON.stringify({ to: peer, systemIdentifier: '0' });
+    const query = { path: BACKUP_LIST_API_PATH, body, timeoutMs: PEER_TIMEOUT_MS };
+    const [probe] = await Promise.allSettled([this.#exchange.request({ host, port: this.#port }, query)]);
+    if (probe.status === 'fulfilled' && probe.value.status === OK) this.#unlisted.set(peer, [host]);
+    else this.#unlisted.delete(peer);
   }
 
   close(): void {
