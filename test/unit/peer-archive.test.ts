@@ -1,5 +1,4 @@
 /** Archive transfers between peers require the cluster's key and never truncate a file silently. */
-import { setImmediate } from 'node:timers/promises';
 import { expect } from 'chai';
 import sinon from 'sinon';
 import { SignedHttpClient } from '../../src/adapters/control/signed-client';
@@ -76,7 +75,9 @@ describe('the peer archive client', () => {
       key,
       port,
       resolve: (name) =>
-        name === 'pg2' && isListed ? Promise.resolve([address]) : Promise.reject(new Error('ENOTFOUND')),
+        name === 'pg2' && isListed
+          ? Promise.resolve([address])
+          : Promise.reject(new Error('ENOTFOUND')),
     });
   }
 
@@ -107,7 +108,7 @@ describe('the peer archive client', () => {
     const requests = sinon.spy(SignedHttpClient.prototype, 'request');
     expect(await open()).to.equal('unreachable');
     await requests.firstCall.returnValue;
-    await setImmediate();
+    await new Promise(setImmediate);
     expect(await client.listArchive('pg2')).to.deep.equal(holdings);
   });
 
