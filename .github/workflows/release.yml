@@ -1,6 +1,7 @@
 # Pushing a tag such as v0.3.0 runs every part of `npm run test:all`, publishes an amd64 and arm64
 # image for each PostgreSQL version, and then publishes the npm package. Images are pushed with
 # GITHUB_TOKEN. The package must name this workflow as its trusted publisher in the npm registry.
+# npm cannot create a package that way, so publish its first version by hand.
 name: release
 
 on:
@@ -21,6 +22,8 @@ jobs:
         with:
           node-version: 24
       - run: test "v$(node -p 'require("./package.json").version')" = "$GITHUB_REF_NAME"
+      - name: Check that the npm package exists, before any image is published
+        run: npm view "$(node -p 'require("./package.json").name')" version
       - id: list
         run: |
           names=$(npm run --silent test:all -- --list)
@@ -57,7 +60,7 @@ jobs:
       packages: write
     strategy:
       matrix:
-        postgres: [15, 16, 17, 18]
+        postgres: [15, 16, 17, 18, 19]
         architecture: [amd64, arm64]
     steps:
       - uses: actions/checkout@v4
@@ -82,7 +85,7 @@ jobs:
       packages: write
     strategy:
       matrix:
-        postgres: [15, 16, 17, 18]
+        postgres: [15, 16, 17, 18, 19]
     steps:
       - uses: docker/login-action@v3
         with:

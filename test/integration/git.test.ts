@@ -203,6 +203,24 @@ describe('syncing with a Git repository', () => {
     await world.until(() => world.troubles.get('orders') === null);
   });
 
+  it('adds .git to a URL that the server redirects, as GitLab does', async () => {
+    const paths: string[] = [];
+    const gitLab = createServer(({ url = '' }, response) => {
+      paths.push(url.replace(/\/info.*/, ''));
+      response.writeHead(url.includes('.git/') ? 403 : 301, { location: '/elsewhere' }).end();
+    });
+    await new Promise<void>((resolve) => gitLab.listen(0, '127.0.0.1', resolve).unref());
+    jane.write('orders.yaml', file('pg1')).push('Begin');
+    world.follow();
+    await world.until(async () => (await world.spec())?.generation === 1);
+    world.follow({
+      repository: `http://127.0.0.1:${(gitLab.address() as AddressInfo).port}/fleet`,
+    });
+    await world.untilTroubled('GitDenied', /403/);
+    gitLab.close();
+    expect(paths.slice(0, 2)).to.deep.equal(['/fleet', '/fleet.git']);
+  });
+
   it('reports a moved repository or a missing branch', async () => {
     jane.write('orders.yaml', file('pg1')).push('Begin');
     world.follow();

@@ -90,6 +90,31 @@ describe('object store: SFTP', () => {
   });
   conforms(open);
 
+  it('does not repeat a rejected login, even for a new store', async () => {
+    let connections = 0;
+    const relay = createServer((client) => {
+      connections += 1;
+      const upstream = connect(server.location.port, '127.0.0.1').on('error', () =>
+        client.destroy(),
+      );
+      client
+        .on('error', () => upstream.destroy())
+        .pipe(upstream)
+        .pipe(client);
+    }).listen(0, '127.0.0.1');
+    await once(relay.unref(), 'listening');
+    const { port } = relay.address() as AddressInfo;
+    const attempt = async () =>
+      (await failureOf(open({ port }, server.read('host')).list('', signal))).code;
+    expect([await attempt(), await attempt(), connections]).to.deep.equal([
+      'RemoteDenied',
+      'RemoteDenied',
+      1,
+    ]);
+    expect(await open({ port }).list('none/', signal)).to.deep.equal([]);
+    relay.close();
+  });
+
   it('accepts any pinned key of the server, and a secret with CRLF', async () => {
     const store = open(
       { hostKey: `[host]:23 ${server.read('rsa.pub')}` },

@@ -280,6 +280,10 @@ describe('pgswarm init', () => {
         `sftp://ada@vault:23/srv/pg?hostKey=${hostKey}`,
         { sftp: { host: 'vault', port: 23, user: 'ada', path: '/srv/pg', hostKey } },
       ],
+      [
+        `sftp://ada@vault/~/pg?hostKey=${hostKey}`,
+        { sftp: { host: 'vault', port: 22, user: 'ada', path: '~/pg', hostKey } },
+      ],
       ['volume://Backups', { volume: 'Backups' }],
     ] as const) {
       it(`adds required TLS and the store ${url.slice(0, 20)}`, async () => {

@@ -6,7 +6,7 @@ import { chmod, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { GIT_LOG_FORMAT_OPTION, parseCommit } from '../../core/git/source';
 import { isSshRepository, type GitSettings } from '../../core/git/settings';
-import { OperatingError, errorMessage } from '../../core/errors';
+import { OperatingError, errorMessage, hasErrorCode } from '../../core/errors';
 import { type Commit } from '../../core/spec/spec';
 import { MAX_YAML_FILE_BYTES } from '../files/yaml';
 import { GitBlobReader } from './blob-reader';
@@ -57,7 +57,7 @@ export class GitRepository {
   /** Fetches the branch and returns its head commit. */
   async fetch(signal: AbortSignal): Promise<Commit> {
     await this.#prepare(signal);
-    await this.#fetch([], signal);
+    await this.#fetch([], signal).catch((error: unknown) => this.#fetchWithSuffix(error, signal));
     return this.#commit([`refs/remotes/origin/${this.#settings.branch}`], signal);
   }
 
@@ -167,6 +167,15 @@ export class GitRepository {
       limit === undefined ? {} : { timeoutMs: limit },
     );
     this.#isCloned = true;
+  }
+
+  /** GitLab redirects a URL without `.git`, and redirects are disabled. */
+  async #fetchWithSuffix(error: unknown, signal: AbortSignal): Promise<void> {
+    const url = this.#settings.repository.replace(/\/+$/, '');
+    const mayLackSuffix = !this.#isCloned && /^https?:/i.test(url) && !url.endsWith('.git');
+    if (!mayLackSuffix || !hasErrorCode(error, 'GitRepositoryMissing')) throw error;
+    await this.#git(['remote', 'set-url', 'origin', `${url}.git`], signal);
+    await this.#fetch([], signal);
   }
 
   async #prepare(signal: AbortSignal): Promise<void> {

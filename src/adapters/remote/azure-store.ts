@@ -1,4 +1,5 @@
 /** An object store backed by a container in Azure Blob Storage. Only client-loader.ts may load this module. */
+import { dirname } from 'node:path/posix';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { ContainerClient, newPipeline, StorageSharedKeyCredential } from '@azure/storage-blob';
@@ -38,6 +39,8 @@ export class AzureStore implements ObjectStore {
   readonly #container: ContainerClient;
   readonly #prefix: string;
   readonly #description: string;
+  /** Whether the account has a hierarchical namespace, whose directories outlast their blobs. */
+  #hasDirectories = false;
 
   constructor(location: AzureLocation, keys: OffSiteCredentials) {
     const { accountKey, sasToken } = keys;
@@ -77,12 +80,15 @@ export class AzureStore implements ObjectStore {
     do {
       yield await this.#request(`list "${prefix}"`, signal, async ({ abortSignal }) => {
         const page = await this.#container
-          .listBlobsFlat({ prefix: this.#prefix + prefix, abortSignal })
+          .listBlobsFlat({ prefix: this.#prefix + prefix, abortSignal, includeMetadata: true })
           .byPage({ maxPageSize: PAGE_SIZE, ...cursor })
           .next();
         if (page.done === true) throw new Error('the response is not a listing');
         cursor.continuationToken = page.value.continuationToken ?? '';
-        return page.value.segment.blobItems.map(({ name, properties }) => ({
+        const { blobItems } = page.value.segment;
+        const blobs = blobItems.filter(({ metadata }) => metadata?.['hdi_isfolder'] !== 'true');
+        this.#hasDirectories ||= blobs.length < blobItems.length;
+        return blobs.map(({ name, properties }) => ({
           // A substring would keep the entire response in memory.
           name: Buffer.from(name.slice(this.#prefix.length)).toString(),
           bytes: properties.contentLength,
@@ -127,9 +133,17 @@ export class AzureStore implements ObjectStore {
   }
 
   async remove(name: string, signal: AbortSignal): Promise<void> {
-    await this.#request(`delete "${name}"`, signal, ({ abortSignal }) =>
-      this.#blob(name).deleteIfExists({ abortSignal }),
-    );
+    await this.#request(`delete "${name}"`, signal, async ({ abortSignal }) => {
+      await this.#blob(name).deleteIfExists({ abortSignal });
+      try {
+        for (let path = dirname(name); this.#hasDirectories && path !== '.'; path = dirname(path)) {
+          await this.#blob(path).deleteIfExists({ abortSignal });
+        }
+      } catch (error) {
+        // Azure refuses to delete a directory that is not empty.
+        if ((error as RestError).statusCode !== 409) throw error;
+      }
+    });
   }
 
   #blob(name: string): ReturnType<ContainerClient['getBlockBlobClient']> {

@@ -28,6 +28,10 @@ const DIRECTORIES_PER_PAGE = 64;
 /** OpenSSH returns up to 100 entries per read. */
 const READS_PER_PAGE = 3;
 const WRITE_ATTEMPTS = 5;
+/** By default, fail2ban bans an address after five failed logins in ten minutes. */
+const REJECTION_PAUSE_MS = 6 * 60_000;
+/** The rejected logins of this process, which opens a new store for each session. */
+const REJECTIONS = new Map<string, { readonly error: Error; readonly untilMs: number }>();
 
 const statusOf = (error: unknown): unknown => (error as { readonly code?: unknown }).code;
 
@@ -56,6 +60,7 @@ async function closeDirectory({ open }: DirectoryCursor): Promise<void> {
 export class SftpStore implements ObjectStore {
   readonly #location: SftpLocation;
   readonly #login: SftpLogin;
+  readonly #loginId: string;
   /** Only `remove` deletes these files, so that reading never modifies the store. */
   readonly #abandoned = new Set<string>();
   #connection: SftpConnection | null = null;
@@ -66,6 +71,13 @@ export class SftpStore implements ObjectStore {
     }
     this.#location = location;
     const { password, privateKey, passphrase } = keys;
+    this.#loginId = JSON.stringify([
+      location.host,
+      location.port,
+      location.user,
+      password,
+      privateKey,
+    ]);
     this.#login = {
       password,
       agent: privateKey === undefined ? undefined : new PrivateKeyAgent(privateKey, passphrase),
@@ -199,12 +211,18 @@ export class SftpStore implements ObjectStore {
     await this.#login.agent?.decrypt();
     for (let mayRetry = this.#connection?.isClosed === false; ; mayRetry = false) {
       signal.throwIfAborted();
-      if (this.#connection?.isClosed !== false) {
-        this.#connection = new SftpConnection(this.#location, this.#login);
-      }
+      const rejection = REJECTIONS.get(this.#loginId);
+      const isBarred = rejection !== undefined && performance.now() < rejection.untilMs;
       try {
+        if (this.#connection?.isClosed !== false) {
+          if (isBarred) throw rejection.error;
+          this.#connection = new SftpConnection(this.#location, this.#login);
+        }
         return await work(this.#connection);
       } catch (error) {
+        if (!isBarred && error instanceof OperatingError && error.code === 'RemoteDenied') {
+          REJECTIONS.set(this.#loginId, { error, untilMs: performance.now() + REJECTION_PAUSE_MS });
+        }
         const { kind, code, message } = explain(error);
         if (mayRetry && code === 'RemoteUnreachable') continue;
         const { user, host, path } = this.#location;

@@ -23,8 +23,10 @@ export function parseOffSiteUrl(text: string): OffSiteFields {
     case 'azure:':
       return { azure: { account: host, container: path[0], ...prefixOf(path.slice(1)), ...more } };
     case 'sftp:': {
+      // As in curl's and Git's URLs, `/~/` begins a path in the user's home directory.
+      const directory = decode(pathname).replace(/^\/~(?=\/|$)/, '~');
       const address = { host, ...(port === '' ? {} : { port: Number(port) }) };
-      return { sftp: { ...address, user: decode(username), path: decode(pathname), ...more } };
+      return { sftp: { ...address, user: decode(username), path: directory, ...more } };
     }
     case 'volume:':
       return { volume: host };

@@ -33,7 +33,8 @@ function checkDestination({ archive }: SpecDraft): ValidationFinding[] {
   }
   const { hostKey } = remote.sftp ?? {};
   if (hostKey !== undefined && parseHostKey(hostKey) === null) {
-    const hint = 'use the line that `ssh-keyscan -t ed25519 HOST` prints, not a fingerprint';
+    const hint =
+      'use the line that `ssh-keyscan -t ed25519 -p PORT HOST` prints, not a fingerprint';
     return [createFieldError(`${AT}.sftp.hostKey`, 'invalid public key', hint)];
   }
   const { endpoint } = remote.s3 ?? remote.azure ?? {};
