@@ -1,3 +1,5 @@
+import { execFileSync } from 'node:child_process';
+import { createServer as createSecureServer } from 'node:https';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { type AddressInfo } from 'node:net';
@@ -12,7 +14,7 @@ import {
   readInstallationOptions,
 } from '../../src/core/installation/options';
 import { NOTIFICATIONS_RECORD_NAME } from '../../src/core/names';
-import { type Notification } from '../../src/core/notifications/changes';
+import { type Notification } from '../../src/core/notifications/types';
 import { buildPayload, MAX_GROUP_SIZE } from '../../src/core/notifications/payloads';
 import { parseReceivers } from '../../src/core/notifications/receivers';
 import { buildClusterView } from '../../src/core/build-view';
@@ -20,12 +22,14 @@ import { buildClusterStatus, type ClusterStatus, type Condition } from '../../sr
 import { Notifier } from '../../src/operator/notifications/notifier';
 import { healthy } from '../support/healthy';
 import { MemoryStore } from '../support/memory-store';
+import { EMPTY_LEDGER, recordPresence } from '../../src/core/notifications/ledger';
 
 const SITUATION = healthy();
 const WELL = buildClusterStatus(buildClusterView(SITUATION, SITUATION.state!), decide(SITUATION));
 const AT = '2026-01-01T00:00:00.000Z';
 const FAILED_OVER = {
   ...WELL,
+  primary: 'pg2',
   lastChange: {
     ...WELL.lastChange!,
     kind: 'failover',
@@ -117,6 +121,63 @@ describe('the notifier', () => {
       runbook: 'docs/runbooks/BackupRecent.md',
     });
     expect((await store.read(NOTIFICATIONS_RECORD_NAME))?.value).to.deep.include({ queue: [] });
+  });
+
+  it("names a failover's node, and closes the alarm once under a later leader", async () => {
+    const back = {
+      ...FAILED_OVER,
+      primary: 'pg2',
+      losses: [],
+      lastChange: { ...FAILED_OVER.lastChange, loss: 'none' },
+      servers: WELL.servers.map((each) => ({ ...each, streaming: true })),
+    } as const;
+    const away = { ...back, servers: WELL.servers };
+    await show(createNotifier(), [0, WELL], [5, away], [10, away]);
+    expect(received()).to.have.length(1);
+    await show(createNotifier(), [15, back], [20, back]);
+    expect(
+      requests.flatMap(({ notifications }) => notifications.map(({ message }) => message)),
+    ).to.deep.equal([
+      'No data was lost. pg1 on node n1 was replaced: its lease expired. For details, run: pgswarm events orders',
+      'pg1 has rejoined as a standby',
+    ]);
+  });
+
+  it('reports an outage of the operators, but not a change of leader', () => {
+    const { queue } = [0, 19, 60, 65, 210, 215]
+      .map((second) => new Date(second * 1000).toISOString())
+      .reduce(recordPresence, EMPTY_LEDGER);
+    expect(queue).to.have.length(1);
+    expect(queue[0]!.notification.message).to.match(/00:01:00.* and .*00:03:30/);
+  });
+
+  it('uses the proxy, except for a direct receiver', async () => {
+    await createNotifier('json http://chat.invalid/hook\r\njson /own direct\r\nproxy = /').test();
+    expect(requests.map(({ path }) => path)).to.have.members(['http://chat.invalid/hook', '/own']);
+  });
+
+  it("passes on a receiver's explanation, unless it repeats the URL", async () => {
+    respond = (path, response) =>
+      response.writeHead(404).end(path === '/first' ? 'no_service' : `no ${path}`);
+    const results = await createNotifier('json /first\njson /second').test();
+    expect(results.map(({ error }) => error)).to.deep.equal([
+      'the server returned HTTP 404: no_service',
+      'the server returned HTTP 404',
+    ]);
+  });
+
+  it('trusts the certificates in the secret', async () => {
+    const command =
+      'req -x509 -newkey ed25519 -nodes -keyout - -subj /CN=chat -addext subjectAltName=IP:127.0.0.1';
+    const pem = execFileSync('openssl', command.split(' '), { encoding: 'utf8', stdio: 'pipe' });
+    const secure = createSecureServer({ key: pem, cert: pem }, (_, response) => response.end());
+    await once(secure.listen(0, '127.0.0.1').unref(), 'listening');
+    const line = `ntfy https://127.0.0.1:${(secure.address() as AddressInfo).port}/a\n`;
+    const [untrusted] = await createNotifier(line).test();
+    const [trusted] = await createNotifier(line + pem.slice(pem.indexOf('-----BEGIN CERT'))).test();
+    secure.close();
+    expect(untrusted?.error).to.include('self-signed');
+    expect(trusted?.error).to.equal(null);
   });
 
   it('does not take missing evidence for a problem or for a recovery', async () => {

@@ -1,10 +1,9 @@
 /** Posts the result of applying a commit to an external service as JSON. */
-import { rootCertificates } from 'node:tls';
 import { type GitSettings } from '../../core/git/settings';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type Commit } from '../../core/spec/spec';
 import { readGitSecretFile } from './repository';
-import { sendHttpRequest } from '../http-request';
+import { findEnvironmentProxy, sendHttpRequest } from '../http-request';
 
 export interface CommitStatus {
   readonly repository: string;
@@ -47,16 +46,18 @@ export async function postCommitStatus(
       'user-agent': 'pgswarm',
       ...(headerFile === null ? {} : parseHeader(await readGitSecretFile(headerFile), headerFile)),
     },
-    ...(caFile == null ? {} : { ca: [...rootCertificates, await readGitSecretFile(caFile)] }),
+    ...(caFile == null ? {} : { caCertificates: await readGitSecretFile(caFile) }),
+    proxy: findEnvironmentProxy(url),
     signal: AbortSignal.timeout(TIMEOUT_MS),
   };
   const to = url.replaceAll('{commit}', commitStatus.commit.id);
-  const status = await sendHttpRequest(to, options, body).catch((error: unknown) => {
+  const refusal = await sendHttpRequest(to, options, body).catch((error: unknown) => {
     throw postError('transient', errorMessage(error));
   });
-  if (status >= 200 && status < 300) return;
+  if (refusal === null) return;
+  const { status, message } = refusal;
   const isFinal = status === 400 || status === 422;
-  throw postError(isFinal ? 'refused' : 'transient', `the server returned HTTP ${status}`);
+  throw postError(isFinal ? 'refused' : 'transient', message);
 }
 
 const postError = (kind: 'refused' | 'transient', because: string): OperatingError =>

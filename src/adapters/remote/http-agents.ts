@@ -1,11 +1,10 @@
-/** Connection pools for an object store, with an optional private CA and proxy. */
+/** Connection pools for an outside service, with an optional private CA and proxy. */
 import { Agent as HttpAgent } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
 import { type Socket } from 'node:net';
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import { HttpProxyAgent } from 'http-proxy-agent';
 import { HttpsProxyAgent } from 'https-proxy-agent';
-import { type OffSiteCredentials } from '../../core/remote/secret';
 import { runWithTimeout } from '../timeout';
 
 /**
@@ -14,8 +13,13 @@ import { runWithTimeout } from '../timeout';
  */
 const POOL = { keepAlive: true, timeout: 15_000 };
 
+export interface HttpRoute {
+  readonly caCertificates?: string | undefined;
+  readonly proxy?: string | undefined;
+}
+
 export function createHttpAgents(
-  { caCertificates, proxy }: OffSiteCredentials,
+  { caCertificates, proxy }: HttpRoute,
   connectMs: number,
 ): { readonly httpAgent: HttpAgent; readonly httpsAgent: HttpAgent } {
   const options = { ...POOL, ca: caCertificates };

@@ -3,35 +3,13 @@ import { PROCESS_STOPPED_REASON } from '../activity/hang';
 import { getConditionSummary } from '../conditions/summaries';
 import { AWAITING_EVIDENCE_REASON } from '../conditions/tracking';
 import { SERVER_UNAVAILABLE_REASON } from '../conditions/verdict';
-import { getDataLossStatus } from '../failover/data-loss';
 import { type ConditionType } from '../rules/rule';
-import { formatSize } from '../spec/quantities';
-import { type DataLoss } from '../state';
 import { type ClusterStatus, type Condition } from '../status';
 import { SERVER_JOINING_REASON } from '../servers/planned-work';
 import { isUpgradePending } from '../major-upgrade/status';
 import { type Reason } from '../reasons';
-
-export interface Notification {
-  /** The same for every delivery of this notification. */
-  readonly id: string;
-  readonly kind: 'problem' | 'recovery' | 'failover' | 'data-loss' | 'test';
-  /** Null in a test. */
-  readonly cluster: string | null;
-  readonly at: string;
-  readonly summary: string;
-  readonly message: string;
-  readonly runbook: string | null;
-}
-
-export interface Announced {
-  /** The conditions that are False, by type. `isSent` is set once they have lasted long enough. */
-  readonly problems: Readonly<Record<string, { readonly since: string; readonly isSent: boolean }>>;
-  /** The IDs of the failover and the losses that the last status contained. */
-  readonly events: readonly string[];
-  /** Set until the cluster has had a status. */
-  readonly isUnseen?: true;
-}
+import { trackFailovers } from './failovers';
+import { runbookOf, type Announced, type Notification } from './types';
 
 export interface Changes {
   readonly announced: Announced;
@@ -59,26 +37,20 @@ const INCONCLUSIVE_REASONS: readonly Reason[] = [
   SERVER_JOINING_REASON,
 ];
 
-const runbookOf = (name: string): string => `docs/runbooks/${name}.md`;
-
 /** `before` is undefined for a cluster that is seen for the first time, whose past is not announced. */
 export function findChanges(
   before: Announced | undefined,
   status: ClusterStatus,
   now: string,
 ): Changes {
-  const events = [...listFailovers(status), ...listLosses(status)];
-  const notifications = events.filter(
-    ({ id }) => before?.isUnseen !== true && before?.events.includes(id) === false,
-  );
-  notifications.push(...listDisprovedLosses(before, status, now));
+  const { due: notifications, ...failovers } = trackFailovers(before, status, now);
   const topics = [
     ...listTopics(status),
     { ...MANAGEMENT, verdict: 'well', message: 'the operator leader manages the cluster' } as const,
   ];
   const { problems, due } = trackTopics(before, topics, { cluster: status.cluster, now });
   return {
-    announced: { problems, events: events.map(({ id }) => id) },
+    announced: { problems, ...failovers },
     notifications: [...notifications, ...due],
   };
 }
@@ -240,74 +212,4 @@ function describe(
     message,
     runbook: isProblem ? runbook : null,
   };
-}
-
-function listFailovers({ cluster, lastChange }: ClusterStatus): readonly Notification[] {
-  if (lastChange?.kind !== 'failover') return [];
-  const { from, to, at, reason = 'the cause is unknown' } = lastChange;
-  return [
-    {
-      id: `${cluster}/failover/${at}`,
-      kind: 'failover',
-      cluster,
-      at,
-      summary: `failover from ${from ?? 'the primary'} to ${to}`,
-      message: `${from ?? 'the primary'} was replaced: ${reason}. For details, run: pgswarm events ${cluster}`,
-      runbook: runbookOf('PrimaryAsDeclared'),
-    },
-  ];
-}
-
-const listLosses = ({ cluster, losses }: ClusterStatus): readonly Notification[] =>
-  losses
-    .filter(
-      ({ isUnacknowledged, measured }) =>
-        isUnacknowledged !== true &&
-        (measured?.transactions !== 0 || measured.isIncomplete === true),
-    )
-    .map((loss) => ({
-      id: `${cluster}/loss/${loss.at}/${loss.measured === null ? 'estimated' : 'measured'}`,
-      kind: 'data-loss',
-      cluster,
-      at: loss.at,
-      summary: `a failover ${loss.measured === null ? 'may have lost' : 'lost'} data`,
-      message: describeLoss(loss),
-      runbook: runbookOf('DataLost'),
-    }));
-
-const ESTIMATED_LOSS = /\/loss\/(.+)\/estimated$/;
-
-/** Ends the alarm of a suspected loss that is no longer listed, if the last failover lost nothing. */
-function listDisprovedLosses(
-  before: Announced | undefined,
-  status: ClusterStatus,
-  now: string,
-): readonly Notification[] {
-  const { cluster, lastChange } = status;
-  if (lastChange?.kind !== 'failover' || getDataLossStatus(lastChange) !== 'none') return [];
-  const listed = listLosses(status).map(({ at }) => at);
-  return (before?.events ?? [])
-    .flatMap((id) => ESTIMATED_LOSS.exec(id)?.[1] ?? [])
-    .filter((at) => !listed.includes(at))
-    .map((at) => ({
-      id: `${cluster}/loss/${at}/none`,
-      kind: 'recovery',
-      cluster,
-      at: now,
-      runbook: null,
-      summary: 'the failover lost no data',
-      message: `${lastChange.to} has every commit of the former primary`,
-    }));
-}
-
-function describeLoss({ server, measured, estimatedBytes }: DataLoss): string {
-  if (measured !== null) {
-    const bound = measured.isIncomplete === true ? 'at least ' : '';
-    return `transactions that only ${server} had: ${bound}${measured.transactions}`;
-  }
-  const estimate =
-    estimatedBytes === null || estimatedBytes === 0
-      ? ''
-      : `, and is estimated at ${formatSize(estimatedBytes)} of WAL`;
-  return `the loss is measured when ${server} returns${estimate}`;
 }

@@ -1,12 +1,7 @@
 /** The stored record from which any operator leader can continue to send notifications. */
 import { type ClusterStatus } from '../status';
-import {
-  findChanges,
-  findChangesWithoutStatus,
-  hasAnnouncedProblem,
-  type Announced,
-  type Notification,
-} from './changes';
+import { findChanges, findChangesWithoutStatus, hasAnnouncedProblem } from './changes';
+import { runbookOf, type Announced, type Notification } from './types';
 
 /** If a receiver is unavailable for long, it gets only this many of the newest notifications. */
 export const MAX_QUEUED = 100;
@@ -20,6 +15,8 @@ export interface QueuedNotification {
 export interface NotificationLedger {
   readonly clusters: Readonly<Record<string, Announced>>;
   readonly queue: readonly QueuedNotification[];
+  /** When an operator last checked the clusters, to within `PRESENCE_INTERVAL_MS`. */
+  readonly checkedAt?: string;
 }
 
 export const EMPTY_LEDGER: NotificationLedger = { clusters: {}, queue: [] };
@@ -44,7 +41,30 @@ export function queueChanges(
     clusters[cluster] = announced;
     queue.push(...notifications.map((notification) => ({ notification, deliveredTo: [] })));
   }
-  return { clusters, queue };
+  return { ...ledger, clusters, queue };
+}
+
+const PRESENCE_INTERVAL_MS = 20_000;
+/** Longer than that interval, a Swarm election and a change of the operator leader together. */
+const OUTAGE_MS = 75_000;
+
+/** Records that an operator is working, and announces the outage that this ends. */
+export function recordPresence(ledger: NotificationLedger, now: string): NotificationLedger {
+  const { checkedAt, queue } = ledger;
+  if (checkedAt === undefined) return { ...ledger, checkedAt: now };
+  const gapMs = Date.parse(now) - Date.parse(checkedAt);
+  if (Math.abs(gapMs) < PRESENCE_INTERVAL_MS) return ledger;
+  if (gapMs < OUTAGE_MS) return { ...ledger, checkedAt: now };
+  const notification: Notification = {
+    id: `operators/${checkedAt}/recovery`,
+    kind: 'recovery',
+    cluster: null,
+    at: now,
+    summary: 'the operators are working again',
+    message: `no operator reported between ${checkedAt} and ${now}, so failovers and notifications may have been delayed`,
+    runbook: runbookOf('OperatorLeader'),
+  };
+  return { ...ledger, checkedAt: now, queue: [...queue, { notification, deliveredTo: [] }] };
 }
 
 export const trimQueue = (ledger: NotificationLedger): NotificationLedger => ({

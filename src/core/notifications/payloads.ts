@@ -1,5 +1,5 @@
 /** Builds the request for each kind of receiver. Text from a cluster never becomes markup or a mention. */
-import { type Notification } from './changes';
+import { type Notification } from './types';
 import { type Receiver } from './receivers';
 
 /** With these limits, a message stays below Discord's 2,000 characters and ntfy's 4,096 bytes. */

@@ -85,9 +85,12 @@ function parseCertificates(text: string): Pick<OffSiteCredentials, 'caCertificat
   return blocks.length === 0 ? {} : { caCertificates: blocks.join('\n') };
 }
 
+export const isProxyUrl = (text: string): boolean =>
+  /^https?:\/\/[^/?#]+\/?$/.test(text) && URL.canParse(text);
+
 function parseProxy(proxy: string | undefined): Pick<OffSiteCredentials, 'proxy'> {
   if (proxy === undefined) return {};
-  if (/^https?:\/\/[^/?#]+\/?$/.test(proxy) && URL.canParse(proxy)) return { proxy };
+  if (isProxyUrl(proxy)) return { proxy };
   throw invalidSecretError('`proxy` must be a URL such as http://proxy.example.com:3128');
 }
 

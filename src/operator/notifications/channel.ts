@@ -4,7 +4,7 @@ import { fingerprint } from '../../adapters/keys';
 import { type Log } from '../../adapters/log';
 import { backoffMs } from '../../core/backoff';
 import { errorMessage } from '../../core/errors';
-import { type Notification } from '../../core/notifications/changes';
+import { type Notification } from '../../core/notifications/types';
 import { buildPayload } from '../../core/notifications/payloads';
 import { type Receiver } from '../../core/notifications/receivers';
 import { type Clock } from '../../core/ports';
@@ -16,7 +16,7 @@ const HEARTBEAT_INTERVAL_MS = 60_000;
 
 /** Returns null if the receiver has accepted the request, and the cause otherwise. */
 export async function deliver(
-  { kind, url }: Receiver,
+  { kind, url, proxy, caCertificates }: Receiver,
   notifications: readonly Notification[],
   timeoutMs: number,
 ): Promise<string | null> {
@@ -24,8 +24,9 @@ export async function deliver(
   const signal = AbortSignal.timeout(timeoutMs);
   try {
     const options = { method, headers: { ...headers, 'user-agent': 'pgswarm' }, signal };
-    const status = await sendHttpRequest(url, options, body);
-    return status >= 200 && status < 300 ? null : `the server returned HTTP ${status}`;
+    return (
+      (await sendHttpRequest(url, { ...options, proxy, caCertificates }, body))?.message ?? null
+    );
   } catch (error) {
     return signal.aborted ? `no response within ${timeoutMs / 1000} s` : errorMessage(error);
   }

@@ -9,13 +9,14 @@ import { type Log } from '../../adapters/log';
 import { type ClusterWarning } from '../../core/conditions/warnings';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { NOTIFICATIONS_RECORD_NAME } from '../../core/names';
-import { type Notification } from '../../core/notifications/changes';
+import { type Notification } from '../../core/notifications/types';
 import {
   EMPTY_LEDGER,
   isAllWell,
   MAX_QUEUED,
   queueChanges,
   recordDeliveries,
+  recordPresence,
   trimQueue,
   type ClusterStatuses,
   type NotificationLedger,
@@ -141,10 +142,10 @@ export class Notifier {
     const record = await store.read<NotificationLedger>(NOTIFICATIONS_RECORD_NAME);
     const before = record?.value ?? EMPTY_LEDGER;
     const delivered = new Map(this.#webhooks.map(({ id, delivered: ids }) => [id, new Set(ids)]));
-    const queued = recordDeliveries(
-      queueChanges(before, statuses, clock.now().toISOString()),
-      delivered,
-    );
+    const now = clock.now().toISOString();
+    // A pause between two checks is an outage only if they are periodic.
+    const present = this.#run === null ? before : recordPresence(before, now);
+    const queued = recordDeliveries(queueChanges(present, statuses, now), delivered);
     if (queued.queue.length > MAX_QUEUED) {
       log.warn('Dropping the oldest notifications', { count: queued.queue.length - MAX_QUEUED });
     }

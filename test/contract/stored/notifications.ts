@@ -5,7 +5,7 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { createLogger } from 'winston';
-import { type Notification } from '../../../src/core/notifications/changes';
+import { type Notification } from '../../../src/core/notifications/types';
 import { parseReceivers } from '../../../src/core/notifications/receivers';
 import { type Store } from '../../../src/core/ports';
 import { type ClusterStatus } from '../../../src/core/status';
