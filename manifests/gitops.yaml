@@ -1,6 +1,6 @@
 # Makes the operator sync cluster files from a Git repository. Deploy it with the main stack file:
 #
-#   docker stack deploy -c manifests/pgswarm.yaml -c manifests/gitops.yaml pgswarm
+#   docker stack deploy -c manifests/pgswarm.yaml -c manifests/root-key.yaml -c manifests/gitops.yaml pgswarm
 #
 # Create the secrets first, and remove any settings that you do not need. See docs/manual/gitops.md.
 

@@ -1,6 +1,6 @@
 # Serves the web UI on port 7780 of every manager. Deploy it with the main stack file:
 #
-#   docker stack deploy -c manifests/pgswarm.yaml -c manifests/page.yaml pgswarm
+#   docker stack deploy -c manifests/pgswarm.yaml -c manifests/root-key.yaml -c manifests/page.yaml pgswarm
 #
 # Then open the link printed by `pgswarm page`. The page is read-only and unencrypted. On an
 # untrusted network, access it through a TLS proxy or a tunnel.

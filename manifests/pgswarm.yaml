@@ -1,13 +1,14 @@
 # Runs an operator on every Swarm manager; one of them is elected leader. `pgswarm install` creates
-# the same service and remembers your options. To deploy it manually, just run:
+# the same service and remembers your options. To deploy it manually, create the root key once, and
+# always include root-key.yaml:
 #
-#   docker stack deploy -c manifests/pgswarm.yaml pgswarm
+#   openssl rand -hex 32 | docker secret create pgswarm.root-key -
+#   docker stack deploy -c manifests/pgswarm.yaml -c manifests/root-key.yaml pgswarm
 #
 # The stack must be named `pgswarm`, because servers find the operators at `tasks.pgswarm_operator`
-# on the `pgswarm_control` network. On first start, the leader creates the secret `pgswarm.root-key`
-# and adds it to this service, which restarts the operators once. Add root-key.yaml to later
-# deployments, or each restarts the operators twice. Never remove that secret: the keys and
-# passwords of all clusters are derived from it.
+# on the `pgswarm_control` network. If this file is deployed alone, the leader creates the secret
+# and adds it to the service after every deployment, which restarts the operators. Never remove
+# that secret: the keys and passwords of all clusters are derived from it.
 
 # Docker versions before 25 require this field. Later versions ignore it.
 version: '3.8'

@@ -1,6 +1,7 @@
 # Keeps the root key on the operator service, so that an unchanged deployment restarts nothing. Add
-# this file to every deployment after the first, which creates the secret:
+# this file to every deployment. The first command is needed once, and cannot replace an existing key:
 #
+#   openssl rand -hex 32 | docker secret create pgswarm.root-key -
 #   docker stack deploy -c manifests/pgswarm.yaml -c manifests/root-key.yaml pgswarm
 
 version: '3.8'

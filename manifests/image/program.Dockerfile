@@ -18,6 +18,7 @@ RUN printf '#!/bin/sh\nMALLOC_ARENA_MAX=2 exec node --max-semi-space-size=1 --he
 COPY node_modules /opt/pgswarm/node_modules
 COPY package.json /opt/pgswarm/
 COPY crds /opt/pgswarm/crds
+COPY manifests /opt/pgswarm/manifests
 COPY src/page /opt/pgswarm/src/page
 COPY docs/runbooks /opt/pgswarm/docs/runbooks
 COPY dist /opt/pgswarm/dist

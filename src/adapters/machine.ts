@@ -53,7 +53,9 @@ async function readLinkInfo(name: string): Promise<HostDiagnostics['link']> {
 
 async function readDiskUsage(folder: string): Promise<HostDiagnostics['disk']> {
   try {
-    const { blocks, bavail, bsize } = await statfs(folder);
+    // manifests/pgswarm.sh mounts the machine's files below this directory.
+    const root = process.env['PGSWARM_HOST_ROOT'] ?? '';
+    const { blocks, bavail, bsize } = await statfs(root + folder);
     return { folder, sizeBytes: blocks * bsize, freeBytes: bavail * bsize };
   } catch {
     // The directory may be inaccessible to this user, so report the disk usage as unknown.

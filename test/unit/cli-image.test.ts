@@ -95,7 +95,10 @@ describe('pgswarm image', () => {
     it('sends only the required files as the build context', async () => {
       expect(await build({})).to.match(/step 1 of 2[^]*PostgreSQL 17/);
       expect(docker.images).to.have.property(BUILT);
-      expect(Object.keys(docker.context)).to.have.members([
+      expect(docker.context).to.have.property('manifests/image/program.Dockerfile');
+      expect(
+        Object.keys(docker.context).filter((path) => !path.startsWith('manifests/')),
+      ).to.have.members([
         ...['Dockerfile', 'entrypoint.sh', 'wal-command.sh', 'package.json', 'dist/main.js'],
         ...[
           'crds/schema.json',

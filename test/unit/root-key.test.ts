@@ -91,6 +91,12 @@ describe('the root key in Docker', () => {
     expect(findNextRootKeySecret(service.spec)?.SecretName).to.equal(NEXT_ROOT_KEY_SECRET);
   });
 
+  it('regains the next key after a deployment with root-key.yaml', async () => {
+    const id = await ensureNextRootKey(docker);
+    await settle(keyInFile());
+    expect(findNextRootKeySecret(service.spec!)?.SecretID).to.equal(id);
+  });
+
   it('falls back to the next key if the previous key was already deleted', async () => {
     const next = await replace();
     const { [ROOT_KEY_SECRET]: _, ...left } = service.secrets;

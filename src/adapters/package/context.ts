@@ -37,7 +37,7 @@ export type BuildContextEntry =
   | { readonly path: string; readonly source: string };
 
 const SCRIPTS = ['entrypoint.sh', 'wal-command.sh'];
-const FROM_PACKAGE = ['package.json', 'crds', 'src/page', 'docs/runbooks'];
+const FROM_PACKAGE = ['package.json', 'crds', 'manifests', 'src/page', 'docs/runbooks'];
 
 export function listBuildContext(
   { folder, compiled, packages }: InstalledPackageLayout,

@@ -2,8 +2,8 @@
  * Mounts the root key in the operator containers. `pgswarm install` normally creates the key as a
  * Docker secret along with the operator service. If the secret is missing, the operator leader
  * creates it and adds it to the service, which restarts the operators once. This also repairs the
- * service after `docker stack deploy`, which unmounts the secret because the stack file does not
- * list it.
+ * service after `docker stack deploy`, which unmounts the secret unless root-key.yaml is
+ * included.
  *
  * During a rotation, the new key is first created as a second secret, and replaces the old key at
  * the user's request. The new key is then stored under the original secret name, where every
@@ -13,6 +13,7 @@ import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { hasErrorCode, OperatingError } from '../../core/errors';
 import {
+  findNextRootKeySecret,
   findRootKeySecret,
   withNextRootKey,
   withSingleRootKey,
@@ -78,8 +79,11 @@ export async function finishRootKeyRotation(
   const mark = fingerprint(text);
   if (findRootKeySecret(service.Spec)?.SecretName !== NEXT_ROOT_KEY_SECRET) {
     // Delete NEXT_ROOT_KEY_SECRET only if it contains the current root key. A different key means
-    // that another rotation is pending.
+    // that another rotation is pending, from which a stack deployment may have unmounted it.
     if (next.mark === mark) await docker.delete(`/secrets/${next.id}`);
+    else if (findNextRootKeySecret(service.Spec) == null) {
+      await changeService(docker, containerId, (spec) => withNextRootKey(spec, next.id));
+    }
     return true;
   }
   const present = await findSecret(docker, ROOT_KEY_SECRET);

@@ -1,0 +1,14 @@
+#!/bin/sh
+# Runs `pgswarm image build` with these arguments on a machine that has only Docker. The program is
+# compiled in a temporary container, from a copy of this source tree.
+set -eu
+
+exec docker run --rm --network host --security-opt label=disable \
+  --env http_proxy --env https_proxy --env no_proxy --env npm_config_registry \
+  --volume /var/run/docker.sock:/var/run/docker.sock \
+  --volume "$(cd "$(dirname "$0")/../.." && pwd -P):/source:ro" --workdir /build \
+  "${PGSWARM_BUILD_IMAGE:-node:24-trixie-slim}" sh -ec '
+    (cd /source && cp -R package*.json tsconfig*.json crds docs manifests src /build)
+    npm ci --ignore-scripts --include=dev
+    npm run build
+    exec node dist/main.js image build "$@"' build "$@"
