@@ -30,8 +30,9 @@ export function createClusterFileCommands(
       .argument('<NAME>', 'name of the new cluster')
       .option(
         '--off-site <URL>',
-        'add off-site copies: s3://BUCKET/PREFIX, azure://ACCOUNT/CONTAINER, sftp://USER@HOST/PATH or volume://NAME, with other fields as query parameters',
+        'add off-site copies: s3://BUCKET/PREFIX, azure://ACCOUNT/CONTAINER, sftp://USER@HOST/PATH (/~/PATH in the home directory) or volume://NAME, with other fields as query parameters',
       )
+      .option('--private', 'publish no port; applications connect over an overlay network')
       .option('--require-tls', 'reject unencrypted connections')
       .action(async (name: string, options: InitOptions) => {
         setExitCode(await lazyCommands.init().run(ports, name, options));

@@ -6,6 +6,7 @@ import { createCommandError } from './exit';
 import { queryLeaderWithRetry } from './operator/leader';
 import { type CliPorts } from './ports';
 import { usesExtendedOffSiteSettings } from '../core/remote/spec';
+import { isPrivateCluster } from '../core/spec/private-cluster';
 
 /** Lists the features in use that were added in 0.3.0, other than storage locations. */
 function listNewFeatures({ bootstrap, endpoint, tls, roles = [] }: Spec): readonly string[] {
@@ -33,6 +34,11 @@ export async function assertOperatorSupports(ports: CliPorts, spec: Spec): Promi
       'Could not use the off-site settings in the cluster file, because the operator is older than 0.4.0. To upgrade, run: pgswarm upgrade';
     throw createCommandError('VersionTooOld', text);
   }
+  if (isPrivateCluster(spec) && !(await isOperatorNewer(ports, '0.4'))) {
+    const text =
+      'Could not use network.publishPorts, because the operator is older than 0.5.0 and would publish the ports. To upgrade, run: pgswarm upgrade';
+    throw createCommandError('VersionTooOld', text);
+  }
   const isUsed = hasLocations || features.length > 0;
   if (!isUsed || (await isOperatorNewer(ports, '0.2'))) return;
   throw createCommandError(
@@ -42,7 +48,7 @@ export async function assertOperatorSupports(ports: CliPorts, spec: Spec): Promi
 }
 
 /** Returns true if no operator is running, because applying a cluster file does not require one. */
-async function isOperatorNewer(ports: CliPorts, than: string): Promise<boolean> {
+export async function isOperatorNewer(ports: CliPorts, than: string): Promise<boolean> {
   if ((await ports.connect().operatorImage()) === null) return true;
   try {
     const version = await queryLeaderWithRetry(ports, () => ports.connect().operator.version());

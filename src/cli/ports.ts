@@ -9,6 +9,7 @@ import { type Store } from '../core/ports';
 import { type SwarmDiagnostics } from '../adapters/swarm/diagnostics';
 import { type ImageClient } from '../adapters/swarm/images';
 import { type InstallationClient } from '../adapters/swarm/installation';
+import { type Workloads } from '../core/swarm/other-services';
 import { type CliClock } from './clock';
 import { type ExecRequest } from './operator/docker-exec';
 import { type CliOutput } from './text/output';
@@ -58,6 +59,8 @@ export interface SwarmConnection {
   facts(cluster: string): Promise<readonly SupportBundleQuery[]>;
   /** Inspects the whole Swarm, including its nodes and unrelated services. */
   collectDiagnostics(): Promise<SwarmDiagnostics>;
+  /** Lists all services and their tasks. */
+  workloads(): Promise<Workloads>;
   /** Creates a Docker secret. Throws if a secret with this name already exists. */
   createSecret(name: string, value: string): Promise<void>;
   /** Lists the other services and the containers on a network. Returns null if the network does not exist. */

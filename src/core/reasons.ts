@@ -349,6 +349,7 @@ type WarningReason =
   | 'PrivateNetworkUnchecked'
   | 'RecoveryFileOutdated'
   | 'ServersNotAuthenticated'
+  | 'ServicesUnpinned'
   | 'SubscriptionDisabled'
   | 'TooFewManagers';
 
@@ -469,6 +470,7 @@ type CommandErrorCode =
   | 'CutoverFailed'
   | 'DockerFailed'
   | 'DrillCalledOff'
+  | 'DumpFailed'
   | 'ExtensionInvalid'
   | 'FileNotCreated'
   | 'GivenUp'
@@ -568,6 +570,7 @@ type DoctorCode =
   | 'LogsUnknown'
   | 'ManagersEven'
   | 'ManagersUnreachable'
+  | 'NetworkOwnedByStack'
   | 'NoActiveManager'
   | 'NodesAway'
   | 'NodesInSubnet'
@@ -581,6 +584,8 @@ type DoctorCode =
   | 'OtherVersion'
   | 'PlatformsDiffer'
   | 'PortTaken'
+  | 'PortsOpen'
+  | 'PortsPublished'
   | 'PrimaryBesideSwarmLead'
   | 'Rootless'
   | 'ServerAway'

@@ -72,6 +72,8 @@ import { type DiskHealth, type VolumeSpace } from './storage/types';
 export type { BackupStatus, ScheduleStatus } from './backup/status';
 export type { Condition } from './conditions/tracking';
 export type { GitSourceProblem } from './conditions/verdict';
+import { isPrivateCluster } from './spec/private-cluster';
+import { endpointAlias, POSTGRES_PORT } from './names';
 
 export interface ClusterStatus {
   readonly cluster: string;
@@ -88,6 +90,8 @@ export interface ClusterStatus {
    * could be transferred to another manager.
    */
   readonly swarmLead?: string;
+  /** What can be done about that. Absent until the operator has checked the other services. */
+  readonly swarmLeadAdvice?: string;
   /** The origin of the current spec, and when it was applied. */
   readonly source: SpecSource & { readonly appliedAt: string };
   /** The last Git revision applied, or null if none has been applied. */
@@ -402,8 +406,10 @@ export const findUnmetRequiredCondition = ({ conditions }: ClusterStatus): Condi
     .filter(({ reason }) => reason !== 'MajorUpgradeUnconfirmed')
     .find(({ status, reason }) => status === 'False' || reason === AWAITING_EVIDENCE_REASON);
 
-function endpointsOf({ spec: { endpoint }, servers, swarm }: ClusterView): readonly string[] {
+function endpointsOf({ spec, servers, swarm }: ClusterView): readonly string[] {
+  const { cluster, endpoint } = spec;
   if (endpoint === undefined) return [];
+  if (isPrivateCluster(spec)) return [`${endpointAlias(cluster, 'rw')}:${POSTGRES_PORT}`];
   const nodes =
     endpoint.nodes === undefined
       ? servers.flatMap(({ nodeId }) => swarm?.nodes.find(({ id }) => id === nodeId) ?? [])
@@ -444,7 +450,8 @@ const findingMessage = (wanted: string, { findings }: Decision): string | null =
 
 /** The address in use, which differs from the declared one until the service has been updated. */
 function addressOf(view: ClusterView, { nodeId, spec, service }: ServerView): string | null {
-  const actual = service === null ? { nodeId, port: spec.port } : readPlacement(service);
+  const port = isPrivateCluster(view.spec) ? null : spec.port;
+  const actual = service === null ? { nodeId, port } : readPlacement(service);
   const node = view.swarm?.nodes.find(({ id }) => id === (actual.nodeId ?? nodeId));
   return node === undefined || actual.port === null ? null : `${node.address}:${actual.port}`;
 }

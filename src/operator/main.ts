@@ -60,6 +60,8 @@ import { readMtuOf } from '../adapters/machine';
 import { listOverlayWarnings } from '../core/overlay/faults';
 import { openOverlay, type Overlay } from './overlay';
 import { listDeployedClusters, protectRecords } from '../adapters/swarm/record-guard';
+import { listWorkloads } from '../adapters/swarm/diagnostics';
+import { peerRunsCommands, RUNNING_COMMANDS_ROUTE, runsCommands } from './running-commands';
 import { RecordGuard } from './record-guard';
 import { TransitionKeeper } from './transition-keeper';
 
@@ -182,6 +184,7 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
     deployedClusters,
     protect: (records) => protectRecords(docker, records),
   });
+  const swarmLead = createSwarmLeaderMover({ docker, log, keyring, overlay }, environment);
   const operator: Operator = new Operator({
     store: guard.store,
     deployedClusters,
@@ -194,7 +197,8 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
     leadership,
     newUid: randomUUID,
     meter: metrics,
-    swarmLead: createSwarmLeaderMover(docker, log, environment.movesSwarmLead),
+    swarmLead,
+    swarmLeadAdvice: () => swarmLead.advice,
     ...(journal === null ? {} : { journal }),
     fingerprints: (cluster, uid) => keyring.fingerprints(cluster, uid),
     backdate: (cluster, condition) => transitions.backdate(cluster, condition),
@@ -202,6 +206,7 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
     warnings: (cluster) => [
       ...networks.warnings(cluster),
       ...guard.warnings(),
+      ...swarmLead.warnings(),
       ...listOverlayWarnings(overlay.monitor.faults()),
       ...(notifier?.warnings() ?? []),
     ],
@@ -235,6 +240,7 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
     ...createGitRoutes(repository),
     createNotificationTestRoute(notifier),
     createOverlayRoute(overlay.monitor),
+    RUNNING_COMMANDS_ROUTE,
     ...(journal === null ? [] : [journal.route]),
   ];
   let latestEpoch = 0;
@@ -291,14 +297,24 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
 }
 
 const createSwarmLeaderMover = (
-  docker: Docker,
-  log: Log,
-  isEnabled: boolean,
+  {
+    docker,
+    log,
+    keyring,
+    overlay,
+  }: Pick<Components, 'log' | 'keyring' | 'overlay'> & { readonly docker: Docker },
+  { movesSwarmLead, node }: OperatorEnvironment,
 ): SwarmLeadershipBalancer =>
   new SwarmLeadershipBalancer({
-    isEnabled,
+    isEnabled: movesSwarmLead,
     move: async (id) => await transferSwarmLeadership(docker, id),
     finish: async (id) => await finishLeadershipTransfer(docker, id),
+    workloads: () => listWorkloads(docker),
+    runsCommands: (hostname) =>
+      hostname === node
+        ? runsCommands()
+        : peerRunsCommands(keyring.operatorKeys, overlay.monitor.addressOn(hostname)),
+    nowMs: elapsedMs,
     log,
   });
 

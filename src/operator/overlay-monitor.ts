@@ -80,6 +80,10 @@ export class OverlayMonitor {
     return [...this.#links.keys()];
   }
 
+  addressOn(node: string): string | undefined {
+    return [...this.#links.values()].find(({ peer }) => peer.node === node)?.peer.address;
+  }
+
   isCutOff(): boolean {
     return isCutOff(this.#view());
   }

@@ -4,7 +4,18 @@
  */
 import { type Log } from '../adapters/log';
 import { errorMessage } from '../core/errors';
-import { planSwarmLeadershipTransfer } from '../core/failover/swarm-lead';
+import { type ClusterWarning } from '../core/conditions/warnings';
+import {
+  describeRoleChangeRisk,
+  findDemotionObstacle,
+  type Workloads,
+} from '../core/swarm/other-services';
+import { lacksManagerFaultTolerance } from '../core/what-if/quorum-loss';
+import {
+  adviseOnSwarmLeader,
+  findSwarmLeaderOnPrimaryNode,
+  planSwarmLeadershipTransfer,
+} from '../core/failover/swarm-lead';
 import { type ObservedNode } from '../core/observation';
 
 export interface SwarmLeadershipBalancerPorts {
@@ -14,15 +25,36 @@ export interface SwarmLeadershipBalancerPorts {
   readonly move: (nodeId: string) => Promise<void>;
   /** Completes an interrupted transfer by promoting the node back to manager. */
   readonly finish: (nodeId: string) => Promise<void>;
+  readonly workloads: () => Promise<Workloads>;
+  /** Whether a command such as `pgswarm psql` runs in the node's operator, which a demotion stops. */
+  readonly runsCommands: (hostname: string) => Promise<boolean>;
+  readonly nowMs: () => number;
   readonly log: Pick<Log, 'info' | 'warn'>;
 }
+
+/** Listing every task is expensive on a large Swarm. */
+const CHECK_INTERVAL_MS = 30_000;
 
 export class SwarmLeadershipBalancer {
   readonly #ports: SwarmLeadershipBalancerPorts;
   #isMoving = false;
+  #checkedAtMs = -Infinity;
+  #advice: string | null = null;
+  #roleChangeRisk: string | null = null;
 
   constructor(ports: SwarmLeadershipBalancerPorts) {
     this.#ports = ports;
+  }
+
+  /** What can be done about a primary on the Swarm leader's node; null until that is known. */
+  get advice(): string | null {
+    return this.#advice;
+  }
+
+  /** Accompanies the advice to add managers. */
+  warnings(): readonly ClusterWarning[] {
+    const message = this.#roleChangeRisk;
+    return message === null ? [] : [{ reason: 'ServicesUnpinned', message }];
   }
 
   /**
@@ -38,23 +70,49 @@ export class SwarmLeadershipBalancer {
     const mayStartTransfer = isQuiet && this.#ports.isEnabled;
     const now = new Date().toISOString();
     const move = planSwarmLeadershipTransfer(nodes, primaryNodes, { mayStartTransfer, now });
-    if (move === null) return;
-    this.#isMoving = true;
+    const lead = findSwarmLeaderOnPrimaryNode(nodes, primaryNodes);
     const { log } = this.#ports;
-    const { hostname: node, id } = move.node;
+    const node = move?.node.hostname;
+    this.#isMoving = true;
     try {
-      if (move.kind === 'finish') await this.#ports.finish(id);
-      else {
-        log.info('Transferring Swarm leadership away from a node that hosts a primary', {
-          node,
-        });
-        await this.#ports.move(id);
-      }
+      if (move?.kind === 'finish') await this.#ports.finish(move.node.id);
+      else if ((await this.#checkOtherServices(nodes, lead, move !== null)) && move !== null) {
+        log.info('Transferring Swarm leadership away from a node that hosts a primary', { node });
+        await this.#ports.move(move.node.id);
+      } else return;
       log.info('Promoted the node back to Swarm manager', { node });
     } catch (error) {
-      log.warn('Could not transfer Swarm leadership', { node, message: errorMessage(error) });
+      const attempted = move === null ? 'list the other services' : 'transfer Swarm leadership';
+      log.warn(`Could not ${attempted}`, { node, message: errorMessage(error) });
     } finally {
       this.#isMoving = false;
     }
+  }
+
+  /** Updates the advice. Returns true only if this very check found that a demotion harms nothing. */
+  async #checkOtherServices(
+    nodes: readonly ObservedNode[],
+    lead: ObservedNode | null,
+    isMoveDue: boolean,
+  ): Promise<boolean> {
+    const { isEnabled, nowMs, runsCommands } = this.#ports;
+    const needsManagers = nodes.length > 0 && lacksManagerFaultTolerance(nodes);
+    if (!needsManagers) this.#roleChangeRisk = null;
+    if (lead === null) this.#advice = null;
+    if (lead === null && !needsManagers) return false;
+    if (nowMs() - this.#checkedAtMs < CHECK_INTERVAL_MS) return false;
+    this.#checkedAtMs = nowMs();
+    const workloads = await this.#ports.workloads();
+    if (lead === null) {
+      this.#roleChangeRisk = describeRoleChangeRisk(workloads);
+      return false;
+    }
+    const obstacle =
+      findDemotionObstacle(workloads, lead.id) ??
+      (isMoveDue && (await runsCommands(lead.hostname))
+        ? "a command such as `pgswarm psql` is running in that node's operator"
+        : null);
+    this.#advice = adviseOnSwarmLeader(isEnabled, obstacle);
+    return obstacle === null;
   }
 }

@@ -96,7 +96,7 @@ function renderServer(server, { isPrimary, lease, nowMs }) {
     h(
       'dl',
       {},
-      renderRow('address', h('code', {}, address ?? 'unknown')),
+      renderRow('address', h('code', {}, address ?? 'not published')),
       renderRow(
         'WAL',
         h('code', {}, receivedLsn ?? 'unknown'),

@@ -74,3 +74,17 @@ describe('the consequences of a spec change', () => {
 function rules(keep: number | null, maxAgeMs: number | null): RetentionSpec {
   return { keep, maxAgeMs };
 }
+
+describe('an upgrade to PostgreSQL 19', () => {
+  const at = (version: 18 | 19, locks: string) =>
+    spec({
+      postgres: { ...spec().postgres, version, parameters: { max_locks_per_transaction: locks } },
+    });
+
+  it('warns unless a declared lock capacity is doubled', () => {
+    expect(listSpecChangeImpacts(at(18, '256'), at(19, '256'))[0]?.text).to.include(
+      'set it to 512',
+    );
+    expect(listSpecChangeImpacts(at(18, '256'), at(19, '512'))).to.deep.equal([]);
+  });
+});

@@ -548,7 +548,9 @@ describe('doctor', () => {
     const findings = runDoctorChecks({ ...examined({}), nodes: { unknown: because } });
     expect(findings).to.have.length(1);
     expect(findings[0]).to.include({ severity: 'error', why: because });
-    expect(findings[0]?.what).to.include('the number of managers, manager reachability');
+    expect(findings[0]?.what).to.include(
+      'the number of managers, unpinned services, manager reachability',
+    );
   });
 
   it('skips the Swarm checks if the node is not in a Swarm', () => {

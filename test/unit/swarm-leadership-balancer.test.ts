@@ -12,6 +12,7 @@ import {
 import { type Log } from '../../src/adapters/log';
 import { type ObservedNode } from '../../src/core/observation';
 import { SwarmLeadershipBalancer } from '../../src/operator/swarm-leadership-balancer';
+import { workloadsWith } from '../support/workloads';
 
 const NOW = '2026-01-01T12:00:00.000Z';
 const EARLIER = '2026-01-01T11:55:00.000Z';
@@ -72,11 +73,42 @@ describe('Swarm leader placement', () => {
     expect(kindOf([node(1), node(2, demoted), node(3)], true)).to.equal(null);
   });
 
+  for (const [nodeId, fields, runsCommands, advice] of [
+    ['id1', { constraints: ['node.role == manager'] }, false, 'would evict panel'],
+    ['id1', { constraints: ['node.labels.a==b', 'Node.Role!=worker'] }, false, 'would evict panel'],
+    ['id4', { constraints: ['node.role==worker'], isGlobal: true }, false, 'would evict panel'],
+    ['id1', {}, true, 'pgswarm psql'],
+    ['id2', { constraints: ['node.role==manager'] }, false, null],
+    ['id4', { constraints: ['node.role==worker'] }, false, null],
+  ] as const) {
+    it(`${advice === null ? 'moves' : 'stays'} beside ${JSON.stringify(fields)} on ${nodeId}`, async () => {
+      const moved: string[] = [];
+      const move = (id: string) => Promise.resolve(void moved.push(id));
+      const lead = new SwarmLeadershipBalancer({
+        isEnabled: true,
+        move,
+        finish: move,
+        workloads: () => workloadsWith(nodeId, fields),
+        runsCommands: () => Promise.resolve(runsCommands),
+        nowMs: () => 0,
+        log: logger((message) => moved.push(message)),
+      });
+      await lead.transferIfNeeded(THREE, on(1), true);
+      expect(moved).to.deep.equal(advice === null ? ['id1'] : []);
+      expect(lead.advice)
+        .to.include(advice ?? 'The operator moves')
+        .and.not.include('--move');
+    });
+  }
+
   it('runs one move at a time and resumes after an error', async () => {
     const calls: string[] = [];
     let fail: (error: Error) => void = () => undefined;
     const lead = new SwarmLeadershipBalancer({
       isEnabled: true,
+      workloads: () => workloadsWith('id1', {}),
+      runsCommands: () => Promise.resolve(false),
+      nowMs: () => 0,
       move: async (id) => {
         calls.push(`move ${id}`);
         await new Promise<void>((_, reject) => (fail = reject));
@@ -89,6 +121,7 @@ describe('Swarm leader placement', () => {
     });
     const first = lead.transferIfNeeded(THREE, on(1), true);
     await lead.transferIfNeeded(THREE, on(1), true);
+    await new Promise(setImmediate);
     expect(calls).to.deep.equal(['move id1']);
     fail(new Error('the connection broke'));
     await first;

@@ -17,6 +17,7 @@ import {
 } from '../../core/doctor/diagnostics';
 import { checkSwarmMembership } from '../../core/doctor/engine';
 import { errorMessage, hasErrorCode } from '../../core/errors';
+import { type Workloads } from '../../core/swarm/other-services';
 import { inspectLocalHost } from '../machine';
 import { type Docker } from './docker';
 import {
@@ -243,8 +244,10 @@ interface NetworkDetails extends DockerNetworkResponse {
 
 function toNetworkDiagnostics(network: NetworkDetails): NetworkDiagnostics {
   const mtu = Number(network.Options?.['com.docker.network.driver.mtu'] ?? 0);
+  const stack = network.Labels?.['com.docker.stack.namespace'];
   return {
     ...parseDockerNetwork(network),
+    ...(stack === undefined ? {} : { stack }),
     isLocal: network.Scope === 'local',
     mtu: mtu > 0 ? mtu : null,
   };
@@ -261,9 +264,12 @@ interface ServiceDetails {
   readonly Spec: {
     readonly Name: string;
     readonly Labels?: Readonly<Record<string, string>> | null;
+    readonly Mode?: { readonly Global?: object };
     readonly TaskTemplate: {
+      readonly Placement?: { readonly Constraints?: readonly string[] | null };
       readonly ContainerSpec?: {
         readonly Image: string;
+        readonly Mounts?: readonly MountResponse[] | null;
         readonly Args?: readonly string[] | null;
         readonly Env?: readonly string[] | null;
         readonly Secrets?:
@@ -296,7 +302,43 @@ function toServiceDiagnostics(service: ServiceDetails): ServiceDiagnostics {
         ({ SecretName: name, File: file }) => (file?.Name ?? name) === ROOT_KEY_SECRET,
       ) === true,
     ports: (endpoint?.Ports ?? spec.EndpointSpec?.Ports ?? []).flatMap(publishedPort),
+    ...readPlacementFacts(spec),
   };
+}
+
+const readPlacementFacts = ({
+  Mode: mode,
+  TaskTemplate: { ContainerSpec: container, Placement: placement },
+}: ServiceDetails['Spec']): Partial<ServiceDiagnostics> => ({
+  constraints: placement?.Constraints ?? [],
+  isGlobal: mode?.Global !== undefined,
+  hasLocalData: container?.Mounts?.some(isLocalData) === true,
+  movesSwarmLead: container?.Env?.includes('PGSWARM_MOVE_SWARM_LEAD=on') === true,
+});
+
+interface MountResponse {
+  readonly Type?: string;
+  readonly Source?: string;
+  readonly ReadOnly?: boolean;
+  readonly VolumeOptions?: {
+    readonly DriverConfig?: {
+      readonly Name?: string;
+      readonly Options?: { readonly type?: string };
+    };
+  };
+}
+
+function isLocalData({ Type, Source = '', ReadOnly, VolumeOptions }: MountResponse): boolean {
+  if (ReadOnly === true || Source === '') return false;
+  if (Type !== 'volume') return Type !== 'cluster' && !Source.endsWith('.sock');
+  const { Name = 'local', Options } = VolumeOptions?.DriverConfig ?? {};
+  return Name.startsWith('local') && !/^(nfs|cifs|ceph)/.test(Options?.type ?? '');
+}
+
+export async function listWorkloads(docker: DockerReader): Promise<Workloads> {
+  const services = (await docker.get('/services')) as readonly ServiceDetails[];
+  const tasks = (await docker.get('/tasks')) as readonly TaskDetails[];
+  return { services: services.map(toServiceDiagnostics), tasks: tasks.map(toTaskDiagnostics) };
 }
 
 /** Recognizes an operator service as defined in manifests/pgswarm.yaml, regardless of its name. */

@@ -3,8 +3,9 @@ import { readFileSync } from 'node:fs';
 import { type Agent } from 'node:http';
 import { join } from 'node:path';
 import { type Readable } from 'node:stream';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type Dockerode from 'dockerode';
-import { OperatingError } from '../../core/errors';
+import { hasErrorCode, OperatingError } from '../../core/errors';
 import { runWithTimeout } from '../timeout';
 import { ApiVersionNegotiator } from './api-version';
 import { DockerClient } from './dockerode';
@@ -24,6 +25,9 @@ const CALL_TIMEOUT_MS = 5_000;
  */
 const LOGIN_TIMEOUT_MS = 60_000;
 
+const MANAGER_PATH = /^\/(configs|nodes|secrets|services|tasks)\b/;
+const DEMOTION_RETRY_MS = 500;
+
 export interface DockerCallOptions {
   /** The URL query parameters. Object values, such as `filters`, are encoded as JSON. */
   readonly query?: Readonly<Record<string, unknown>>;
@@ -41,8 +45,12 @@ export class Docker {
   readonly #modem: Dockerode['modem'];
   readonly #version: ApiVersionNegotiator;
   readonly #loginMs: number;
+  readonly #demotionWaitMs: number;
+  #wasManager = false;
 
-  constructor(endpoint: DockerEndpoint) {
+  /** If the daemon stops being a manager, each request waits up to `demotionWaitMs` for its promotion. */
+  constructor(endpoint: DockerEndpoint, demotionWaitMs = 0) {
+    this.#demotionWaitMs = demotionWaitMs;
     this.address = endpoint.address;
     this.#modem = new DockerClient(dockerConnectionOptions(endpoint)).modem;
     this.#version = new ApiVersionNegotiator(this.#modem);
@@ -89,9 +97,20 @@ export class Docker {
 
   async #call(method: Method, path: string, options: DockerCallOptions): Promise<unknown> {
     const timeoutMs = this.#loginMs + (options.timeoutMs ?? CALL_TIMEOUT_MS);
-    return await runWithTimeout(timeoutMs, [], (signal) =>
-      this.#dial(method, path, { ...options, signal, isStream: false }),
-    );
+    const deadlineMs = performance.now() + this.#demotionWaitMs;
+    for (;;) {
+      try {
+        const answer = await runWithTimeout(timeoutMs, [], (signal) =>
+          this.#dial(method, path, { ...options, signal, isStream: false }),
+        );
+        this.#wasManager ||= MANAGER_PATH.test(path);
+        return answer;
+      } catch (error) {
+        const isDemoted = hasErrorCode(error, 'NotManager') || hasErrorCode(error, 'SwarmInactive');
+        if (!isDemoted || !this.#wasManager || performance.now() >= deadlineMs) throw error;
+        await sleep(DEMOTION_RETRY_MS);
+      }
+    }
   }
 
   async #dial(

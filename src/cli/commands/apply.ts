@@ -30,6 +30,8 @@ import {
   plannedLayout,
 } from '../../core/what-if/quorum-loss';
 import { loadClusterWithSpec } from '../cluster';
+import { describeRoleChangeRisk } from '../../core/swarm/other-services';
+import { warnOfOtherServices } from '../other-services';
 
 export interface ApplyOptions {
   readonly file: readonly string[];
@@ -139,7 +141,7 @@ async function apply(
   await assertProposalApplicable(ports, proposal);
   const estimates = await estimate(ports, proposal);
   if (options.dryRun === true) {
-    printResult(ports, proposal, estimates, {
+    await printResult(ports, proposal, estimates, {
       outcome: proposal.outcome,
       generation: proposal.record.generation,
     });
@@ -153,7 +155,7 @@ async function apply(
     outcome === 'created'
       ? await storeNewClusterSpec(ports, offer)
       : await acceptSpec(ports.connect().store, offer);
-  printResult(ports, proposal, estimates, acceptance);
+  await printResult(ports, proposal, estimates, acceptance);
   const hasNewSettings = proposal.changes.some(({ path }) =>
     /^spec\.(?:postgres|roles|databases)\./u.test(path),
   );
@@ -194,12 +196,13 @@ async function estimate(
   return computeReliabilityEstimates(record.spec, null, layout);
 }
 
-function printResult(
-  { output }: CliPorts,
+async function printResult(
+  ports: CliPorts,
   proposal: SpecProposal,
   estimates: ReliabilityEstimates,
   { outcome, generation }: AcceptSpecResult,
-): void {
+): Promise<void> {
+  const { output } = ports;
   const { cluster } = proposal.record.spec;
   output.print(`${output.paint('strong', cluster)} ${outcome} (generation ${generation})`);
   for (const line of formatSpecChanges(proposal.changes, output.paint)) output.print(line);
@@ -211,4 +214,5 @@ function printResult(
   if (outcome === 'created') {
     output.print(`\n${formatReliabilityEstimates(estimates, output.paint)}`);
   } else for (const line of formatQuorumWarning(estimates, output.paint)) output.print(line);
+  if (estimates.quorum !== undefined) await warnOfOtherServices(ports, describeRoleChangeRisk);
 }

@@ -1,6 +1,12 @@
 /** `pgswarm connect`: prints connection settings that let clients find the primary. */
 import { OperatingError } from '../../core/errors';
-import { applicationNetworkName, endpointAlias, POSTGRES_PORT } from '../../core/names';
+import {
+  applicationNetworkName,
+  endpointAlias,
+  networkName,
+  POSTGRES_PORT,
+  serviceName,
+} from '../../core/names';
 import { loginName } from '../../core/postgres/logins';
 import { hasDelayedReplay } from '../../core/replication/delayed';
 import { endpointNodes, type ClusterView } from '../../core/situation';
@@ -11,7 +17,8 @@ import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts, type Credentials } from '../ports';
 import { CONNECTION_FORMATS, type ConnectionFormat } from '../text/connection-formats';
-import { buildEndpointUri, type ConnectionUriParts, type SessionAccessMode } from '../text/uri';
+import { type ConnectionUriParts, type SessionAccessMode } from '../text/uri';
+import { isPrivateCluster } from '../../core/spec/private-cluster';
 
 export interface ConnectOptions {
   readonly role: SessionAccessMode;
@@ -34,7 +41,7 @@ export interface ConnectOptions {
   readonly caFile?: string;
   /** Connect directly to the servers even if the cluster has an endpoint. */
   readonly direct?: boolean;
-  /** Store the URI in a Docker secret with this name, for use by Swarm services. */
+  /** Store the settings in a Docker secret with this name, for use by Swarm services. */
   readonly secret?: string;
 }
 
@@ -52,28 +59,25 @@ export async function run(
   const { view, status } = await loadCluster(ports, cluster);
   const { owner, database, password } = await resolveLogin(ports, view, options);
   const tls = chooseTls(ports, view.spec, options);
+  const { role, format = 'uri' } = options;
+  const parts = { owner, password, database, role, ...tls };
   if (options.secret !== undefined) {
-    const { secret: name, role } = options;
-    return await storeUriInSecret(ports, view.spec, {
-      name,
-      role,
-      owner,
-      database,
-      password,
-      ...tls,
-    });
+    return await storeInSecret(ports, view.spec, { name: options.secret, format, ...parts });
+  }
+  if (isPrivateCluster(view.spec)) {
+    const { network, ...route } = findOverlayRoute(view.spec, status, options);
+    ports.output.print(CONNECTION_FORMATS[format]({ ...parts, ...route }));
+    ports.output.note(`${cluster} publishes no port. Clients must join the network ${network}.`);
+    return EXIT_SUCCESS;
   }
   const endpoints =
     options.direct === true ? [] : listEndpointAddresses(view, status, options.role);
-  const late = view.spec.servers.filter(hasDelayedReplay).map(({ name }) => name);
-  const hosts = listServerAddresses(status, { role: options.role, late });
+  const hosts = orderServers(view.spec, status, role).flatMap(({ address }) => address ?? []);
   if (hosts.length === 0) {
     const sentence = `Could not determine an address for ${cluster}: none of its nodes was found in the Swarm. See: pgswarm why ${cluster}`;
     throw createCommandError('NoAddress', sentence);
   }
-  const { role, format = 'uri' } = options;
   const [endpoint, ...others] = endpoints;
-  const parts = { owner, password, database, role, ...tls };
   ports.output.print(
     endpoint === undefined
       ? CONNECTION_FORMATS[format]({ ...parts, hosts, isOneAddress: false })
@@ -83,6 +87,24 @@ export async function run(
     ports.output.note(`The endpoint is also available at: ${others.join(', ')}`);
   }
   return EXIT_SUCCESS;
+}
+
+function findOverlayRoute(
+  spec: Spec,
+  status: ClusterStatus,
+  { role, direct }: ConnectOptions,
+): { readonly hosts: readonly string[]; readonly isOneAddress: boolean; readonly network: string } {
+  const { cluster, endpoint } = spec;
+  const isOneAddress =
+    direct !== true && (role === 'rw' ? endpoint : endpoint?.readOnlyPort) != null;
+  const names = isOneAddress
+    ? [endpointAlias(cluster, role)]
+    : orderServers(spec, status, role).map(({ name }) => serviceName(cluster, name));
+  return {
+    hosts: names.map((name) => `${name}:${POSTGRES_PORT}`),
+    isOneAddress,
+    network: (isOneAddress ? applicationNetworkName : networkName)(cluster),
+  };
 }
 
 function chooseTls(
@@ -105,19 +127,25 @@ interface Login extends Pick<Credentials, 'owner' | 'database'> {
   readonly password: string | null;
 }
 
-interface UriSecretOptions extends Login, Pick<ConnectionUriParts, 'tls'> {
+interface SecretOptions extends Login, Pick<ConnectionUriParts, 'tls'> {
   readonly name: string;
+  readonly format: ConnectionFormat;
   readonly role: SessionAccessMode;
 }
 
+const STORED_SUBJECTS: Partial<Record<ConnectionFormat, string>> = {
+  uri: 'URI is',
+  password: 'password is',
+};
+
 /**
- * Stores the URI, including the password, in a Docker secret without displaying it. Prints the
+ * Stores the settings, including the password, in a Docker secret without displaying them. Prints the
  * stack file entries needed to use the secret.
  */
-async function storeUriInSecret(
+async function storeInSecret(
   ports: CliPorts,
   { cluster, endpoint }: Spec,
-  { name, role, ...login }: UriSecretOptions,
+  { name, format, role, ...login }: SecretOptions,
 ): Promise<ExitCode> {
   const port = role === 'rw' ? endpoint?.port : endpoint?.readOnlyPort;
   if (port == null) {
@@ -126,10 +154,18 @@ async function storeUriInSecret(
     throw createCommandError('NoEndpoint', sentence);
   }
   const hosts = [`${endpointAlias(cluster, role)}:${POSTGRES_PORT}`];
-  await ports.connect().createSecret(name, buildEndpointUri({ ...login, hosts }));
+  await ports
+    .connect()
+    .createSecret(name, CONNECTION_FORMATS[format]({ ...login, role, hosts, isOneAddress: true }));
+  const stored = STORED_SUBJECTS[format] ?? 'connection settings are';
   ports.output.print(
     [
-      `# The URI is stored in the Docker secret ${name}. Add the following to your stack file:`,
+      ...(format === 'password'
+        ? [
+            `# Connect to ${hosts.join()} as ${login.owner}, with the database ${JSON.stringify(login.database)}.`,
+          ]
+        : []),
+      `# The ${stored} stored in the Docker secret ${name}. Add the following to your stack file:`,
       'services:',
       `  ${login.owner.replaceAll('_', '-')}:`,
       `    networks: [${cluster}]`,
@@ -172,9 +208,9 @@ function listEndpointAddresses(
 async function resolveLogin(
   ports: CliPorts,
   { spec, state }: ClusterView,
-  { as, database, withPassword, secret }: ConnectOptions,
+  { as, database, withPassword, secret, format }: ConnectOptions,
 ): Promise<Login> {
-  if (withPassword === true || secret !== undefined) {
+  if (withPassword === true || secret !== undefined || format === 'password') {
     const valid = await fetchValidCredentials(ports, spec, as);
     return { ...valid, database: database ?? valid.database };
   }
@@ -206,17 +242,18 @@ async function fetchValidCredentials(
 }
 
 /**
- * Returns the server addresses in the order in which libpq should try them: the primary first for
+ * Returns the servers in the order in which libpq should try them: the primary first for
  * read-write sessions, and the standbys first for read-only sessions. Read-only sessions never use
  * delayed standbys.
  */
-function listServerAddresses(
+function orderServers(
+  spec: Spec,
   { servers, primary }: ClusterStatus,
-  { role, late }: { readonly role: SessionAccessMode; readonly late: readonly string[] },
-): readonly string[] {
+  role: SessionAccessMode,
+): readonly ServerStatus[] {
+  const late = spec.servers.filter(hasDelayedReplay).map(({ name }) => name);
   const rank = ({ name }: ServerStatus): number => Number((name === primary) !== (role === 'rw'));
   return servers
     .filter(({ name }) => role === 'rw' || name === primary || !late.includes(name))
-    .toSorted((a, b) => rank(a) - rank(b))
-    .flatMap(({ address }) => (address === null ? [] : [address]));
+    .toSorted((a, b) => rank(a) - rank(b));
 }

@@ -17,6 +17,9 @@ import { listClusterNames, readSpec } from '../cluster';
 import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { wrapText } from '../text/output';
+import { lacksManagerFaultTolerance } from '../../core/what-if/quorum-loss';
+import { describeRoleChangeRisk } from '../../core/swarm/other-services';
+import { warnOfOtherServices } from '../other-services';
 
 /** The path to the cluster schema. It resolves correctly from both `src` and `dist`. */
 const SCHEMA_PATH = join(__dirname, '../../../crds/postgrescluster.schema.json');
@@ -24,23 +27,28 @@ const SCHEMA_PATH = join(__dirname, '../../../crds/postgrescluster.schema.json')
 export interface InitOptions {
   readonly offSite?: string;
   readonly requireTls?: boolean;
+  readonly private?: boolean;
 }
 
 export async function run(
   ports: CliPorts,
   cluster: string,
-  { offSite, requireTls = false }: InitOptions,
+  { offSite, requireTls = false, private: isPrivate = false }: InitOptions,
 ): Promise<ExitCode> {
   const { output } = ports;
   assertValidClusterName(cluster);
   const store = offSite === undefined ? {} : { offSite: parseOffSiteUrl(offSite) };
-  const plan = planNewCluster(cluster, await collectInventory(ports));
+  const inventory = await collectInventory(ports);
+  const plan = planNewCluster(cluster, inventory);
   const schema = pathToFileURL(SCHEMA_PATH).href;
-  const text = renderClusterFile(plan, schema, { ...store, requiresTls: requireTls });
+  const text = renderClusterFile(plan, schema, { ...store, requiresTls: requireTls, isPrivate });
   if (offSite !== undefined) assertValidStore(text);
   output.print(text);
   for (const warning of plan.warnings) {
     output.note(wrapText(`${output.paint('warn', 'warning:')} ${warning}`, 0));
+  }
+  if (lacksManagerFaultTolerance(inventory.nodes)) {
+    await warnOfOtherServices(ports, describeRoleChangeRisk);
   }
   if (offSite !== undefined) {
     output.note(

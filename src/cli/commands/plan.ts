@@ -27,6 +27,8 @@ import {
 } from '../proposal';
 import { layoutAfterApply } from '../../core/what-if/quorum-loss';
 import { forecastDeletions } from '../../core/retention/forecast';
+import { describeRoleChangeRisk } from '../../core/swarm/other-services';
+import { warnOfOtherServices } from '../other-services';
 
 export interface PlanOptions {
   readonly file: readonly string[];
@@ -61,6 +63,9 @@ export async function run(ports: CliPorts, options: PlanOptions): Promise<ExitCo
     if (known.operatorError !== null) {
       output.note(`\n${describeUnreachableOperator(known, known.operatorError)}`);
     }
+  }
+  if (plans.some(({ expected }) => expected.quorum !== undefined)) {
+    await warnOfOtherServices(ports, describeRoleChangeRisk);
   }
   return plans.length === files.length ? EXIT_SUCCESS : EXIT_FAILURE;
 }

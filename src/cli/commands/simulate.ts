@@ -10,6 +10,8 @@ import { resolveFailureTargets, type FailureTargets } from '../../core/what-if/f
 import { predictFailureImpact } from '../../core/what-if/what-if';
 import { listClusterNames, type LoadedCluster } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { describeDrainRisk } from '../../core/swarm/other-services';
+import { warnOfOtherServices } from '../other-services';
 import { loadClusterWithReports } from '../operator/leader';
 import { serializeOutput, type OutputFormat } from '../text/output';
 import { type CliPorts } from '../ports';
@@ -42,6 +44,7 @@ export async function run(
       ? formatFailureSimulation({ view, outcome, neighbours }, ports)
       : serializeOutput({ ...outcome, neighbours }, format),
   );
+  await warnOfOtherServices(ports, (all) => describeDrainRisk(all, found.lost.nodes));
   return EXIT_SUCCESS;
 }
 

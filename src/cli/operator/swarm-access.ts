@@ -8,7 +8,7 @@ import { CLUSTER_LABEL, OPERATOR_SERVICE } from '../../core/names';
 import { listAttachedServices } from '../../adapters/swarm/attached-services';
 import { Docker } from '../../adapters/swarm/docker';
 import { findDockerEndpoint, isSecureDockerEndpoint } from '../../adapters/swarm/endpoint';
-import { collectSwarmDiagnostics } from '../../adapters/swarm/diagnostics';
+import { collectSwarmDiagnostics, listWorkloads } from '../../adapters/swarm/diagnostics';
 import { ImageClient } from '../../adapters/swarm/images';
 import { InstallationClient } from '../../adapters/swarm/installation';
 import { observeSwarm } from '../../adapters/swarm/observe';
@@ -19,8 +19,11 @@ import { DockerExec } from './docker-exec';
 import { createOperatorClient } from './client';
 import { type SupportBundleQuery, type LogOptions, type SwarmConnection } from '../ports';
 
+/** `--move-swarm-lead` demotes a manager for a few seconds, and rejoining can take 30 more. */
+const DEMOTION_WAIT_MS = 60_000;
+
 export function connectToSwarm(endpoint = findDockerEndpoint()): SwarmConnection {
-  const docker = new Docker(endpoint);
+  const docker = new Docker(endpoint, DEMOTION_WAIT_MS);
   const exec = new DockerExec(endpoint);
   return {
     store: createSwarmStore(docker),
@@ -34,6 +37,7 @@ export function connectToSwarm(endpoint = findDockerEndpoint()): SwarmConnection
     serviceLog: (service, options) => serviceLog(docker, service, options),
     facts: (cluster) => Promise.resolve(supportBundleQueries(docker, cluster)),
     collectDiagnostics: () => collectSwarmDiagnostics(docker),
+    workloads: () => listWorkloads(docker),
     createSecret: (name, value) => createSecret(docker, name, value),
     attachedTo: (network) => listAttachedServices(docker, network),
     directReports: (isWanted) => collectDirectReports({ docker, exec }, isWanted),

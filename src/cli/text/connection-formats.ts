@@ -20,6 +20,7 @@ export const CONNECTION_FORMATS = {
   jdbc,
   npgsql,
   django,
+  password: ({ password }: ConnectionParameters): string => password ?? '',
 } as const;
 export type ConnectionFormat = keyof typeof CONNECTION_FORMATS;
 

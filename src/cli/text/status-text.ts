@@ -175,11 +175,14 @@ function drillText(drill: ScratchRestoreResult, now: Date): string {
   return `last${from} restore drill: ${formatAge(drill.at, now)} ago on ${drill.server}, ${verdict}`;
 }
 
-const swarmLeadText = ({ swarmLead: node }: ClusterStatus): readonly string[] =>
+const swarmLeadText = ({
+  swarmLead: node,
+  swarmLeadAdvice = '',
+}: ClusterStatus): readonly string[] =>
   node === undefined
     ? []
     : [
-        `failover: takes up to 20s longer if ${node} fails, because that node is also the Swarm leader. To avoid this, run: pgswarm install --move-swarm-lead`,
+        `failover: takes up to 20s longer if ${node} fails, because that node is also the Swarm leader. ${swarmLeadAdvice}`.trimEnd(),
       ];
 
 /**

@@ -13,6 +13,7 @@ import { checkNetworkMtu } from './mtu';
 import {
   checkManagerAvailability,
   checkManagerCount,
+  checkUnpinnedServices,
   checkCriticalNodes,
   checkSwarmLeaderPlacement,
   checkManagerReachability,
@@ -24,6 +25,8 @@ import {
   checkDuplicateHostnames,
 } from './nodes';
 import { checkOperatorHealth, checkOperatorDeployment, checkServerStartup } from './operators';
+import { checkPublishedPorts } from './published-ports';
+import { checkStackNetworks } from './stack-networks';
 import { checkPortConflicts } from './ports';
 import { checkSubnetOverlaps } from './subnets';
 
@@ -68,8 +71,13 @@ const CHECKS: readonly DoctorCheck[] = [
   }),
   defineCheck('container security options', ['engine', 'operator'], checkSecurityOptions),
   defineCheck('the number of managers', ['nodes'], checkManagerCount),
+  defineCheck('unpinned services', ['nodes', 'services', 'tasks'], checkUnpinnedServices),
   defineCheck('manager reachability', ['nodes'], checkManagerReachability),
-  defineCheck('Swarm leader placement', ['nodes', 'clusters'], checkSwarmLeaderPlacement),
+  defineCheck(
+    'Swarm leader placement',
+    ['nodes', 'clusters', 'services', 'tasks'],
+    checkSwarmLeaderPlacement,
+  ),
   defineCheck('manager availability', ['nodes', 'engine'], checkManagerAvailability),
   defineCheck('node status', ['nodes'], checkNodeReadiness),
   defineCheck('duplicate host names', ['nodes'], checkDuplicateHostnames),
@@ -86,6 +94,8 @@ const CHECKS: readonly DoctorCheck[] = [
     ['nodes', 'services', 'tasks', 'clusters'],
     checkOperatorDeployment,
   ),
+  defineCheck('published ports', ['services', 'clusters'], checkPublishedPorts),
+  defineCheck('stack networks', ['networks', 'clusters'], checkStackNetworks),
   defineCheck('cluster records', ['services', 'clusters'], checkMissingRecords),
   defineCheck('server startup', ['nodes', 'services', 'tasks'], checkServerStartup),
   defineCheck('operator health', ['engine', 'operator', 'services'], checkOperatorHealth),

@@ -68,6 +68,8 @@ export interface NetworkDiagnostics extends ObservedNetwork {
   readonly isLocal: boolean;
   /** The configured MTU, or null for Docker's default of 1500. */
   readonly mtu: number | null;
+  /** The stack whose removal would remove the network. */
+  readonly stack?: string;
 }
 
 export interface ServiceDiagnostics {
@@ -85,6 +87,11 @@ export interface ServiceDiagnostics {
   /** Whether the service has the root key that all operators share. */
   readonly hasRootKey: boolean;
   readonly ports: readonly PublishedPort[];
+  readonly constraints?: readonly string[];
+  readonly isGlobal?: boolean;
+  /** Whether the service can write to a named volume or a directory that exists only on its node. */
+  readonly hasLocalData?: boolean;
+  readonly movesSwarmLead?: boolean;
 }
 
 /**

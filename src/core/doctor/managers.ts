@@ -1,5 +1,10 @@
 /** Checks the fault tolerance of the Swarm managers and whether they can run operators. */
-import { findSwarmLeaderOnPrimaryNode } from '../failover/swarm-lead';
+import {
+  describeRoleChangeRisk,
+  findDemotionObstacle,
+  type Workloads,
+} from '../swarm/other-services';
+import { adviseOnSwarmLeader, findSwarmLeaderOnPrimaryNode } from '../failover/swarm-lead';
 import { type Spec } from '../spec/spec';
 import { resolveNode } from '../swarm/nodes';
 import { type DiagnosticData, type EngineDiagnostics, type NodeDiagnostics } from './diagnostics';
@@ -45,6 +50,15 @@ export function checkManagerCount(inputs: Nodes): DoctorFinding[] {
       remedy: 'Demote one manager: `docker node demote NODE`.',
     },
   ];
+}
+
+/** Accompanies the advice to change the number of managers. */
+export function checkUnpinnedServices(inputs: Nodes & Workloads): DoctorFinding[] {
+  const what = checkManagerCount(inputs).length === 0 ? null : describeRoleChangeRisk(inputs);
+  if (what === null) return [];
+  const why =
+    'Swarm creates an empty volume on the new node, so the application appears to have lost its data.';
+  return [{ severity: 'warning', code: 'ServicesUnpinned', what, why, remedy: null }];
 }
 
 const singleManagerFinding = (inputs: Nodes, managers: readonly string[]): DoctorFinding => ({
@@ -112,7 +126,8 @@ export function checkManagerReachability(inputs: Nodes): DoctorFinding[] {
 export function checkSwarmLeaderPlacement({
   nodes,
   clusters,
-}: Nodes & { readonly clusters: readonly Spec[] }): DoctorFinding[] {
+  ...workloads
+}: Nodes & Workloads & { readonly clusters: readonly Spec[] }): DoctorFinding[] {
   const primaries = clusters.flatMap(({ cluster, primary, servers }) => {
     const server = servers.find(({ name }) => name === primary);
     const found = server === undefined ? null : resolveNode(server.node, nodes);
@@ -127,8 +142,10 @@ export function checkSwarmLeaderPlacement({
       code: 'PrimaryBesideSwarmLead',
       what: `${lead.hostname} is the Swarm leader and also hosts the primary of ${joinWithAnd(colocatedPrimaries.map(({ cluster }) => cluster))}.`,
       why: 'If this node fails, failover must wait for a Swarm leader election, which takes 10 to 20 s.',
-      remedy:
-        'Run `pgswarm install --move-swarm-lead` to transfer Swarm leadership to another manager.',
+      remedy: adviseOnSwarmLeader(
+        workloads.services.some(({ movesSwarmLead }) => movesSwarmLead === true),
+        findDemotionObstacle(workloads, lead.id),
+      ),
     },
   ];
 }

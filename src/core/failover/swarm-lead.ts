@@ -75,3 +75,13 @@ export function planSwarmLeadershipTransfer(
   const lead = isRecent ? null : findSwarmLeaderOnPrimaryNode(nodes, primaryNodes);
   return lead === null ? null : { kind: 'begin', node: lead };
 }
+
+/** Says what can be done about a primary on the Swarm leader's node. */
+export function adviseOnSwarmLeader(isEnabled: boolean, obstacle: string | null): string {
+  if (obstacle !== null) {
+    return `pgswarm cannot move the leadership, because ${obstacle}. You can switch over to another node instead.`;
+  }
+  return isEnabled
+    ? 'The operator moves the leadership when the clusters are stable, at most every ten minutes.'
+    : 'To avoid this, run: pgswarm install --move-swarm-lead';
+}

@@ -1,10 +1,12 @@
 /** Renders the commented cluster file that `pgswarm init` prints. */
 import { type OffSiteFields } from './off-site';
 import { type NewClusterPlan, type PlannedNode } from './plan';
+import { applicationNetworkName, endpointAlias } from '../names';
 
 export interface InitChoices {
   readonly offSite?: OffSiteFields;
   readonly requiresTls?: boolean;
+  readonly isPrivate?: boolean;
 }
 
 /**
@@ -17,6 +19,7 @@ export function renderClusterFile(
   choices: InitChoices = {},
 ): string {
   const { cluster, postgresVersion, nodes, serverPort, endpointPort } = plan;
+  const port = choices.isPrivate === true ? '' : `, port: ${serverPort}`;
   return [
     `# yaml-language-server: $schema=${schemaUrl}`,
     '#',
@@ -36,13 +39,21 @@ export function renderClusterFile(
     '  primary: pg1',
     '  servers:',
     ...nodes.map(
-      (node, index) =>
-        `    - { name: pg${index + 1}, node: { ${formatSelector(node)} }, port: ${serverPort} }`,
+      (node, index) => `    - { name: pg${index + 1}, node: { ${formatSelector(node)} }${port} }`,
     ),
     ...renderReplication(plan),
-    '  endpoint:',
-    "    # Applications connect to this port on any server's node and are routed to the primary.",
-    `    port: ${endpointPort}`,
+    ...(choices.isPrivate === true
+      ? [
+          '  # Publish no port on the nodes.',
+          '  network: { publishPorts: false }',
+          '  endpoint:',
+          `    # Applications join the network ${applicationNetworkName(cluster)}, and connect to ${endpointAlias(cluster, 'rw')}.`,
+        ]
+      : [
+          '  endpoint:',
+          "    # Applications connect to this port on any server's node and are routed to the primary.",
+          `    port: ${endpointPort}`,
+        ]),
     '    # Pass connections through unchanged. Use transaction for pooling and error-free switchovers.',
     '    pooling: none',
     ...(choices.requiresTls === true ? ['  tls: { mode: required }'] : []),

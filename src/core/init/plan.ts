@@ -9,6 +9,7 @@ import { resolveNode } from '../swarm/nodes';
 import { lacksManagerFaultTolerance, plannedLayout } from '../what-if/quorum-loss';
 import { buildQuorumWarning } from '../what-if/quorum-warning';
 import { type Reason } from '../reasons';
+import { isPrivateCluster } from '../spec/private-cluster';
 
 export interface SwarmInventory {
   readonly nodes: readonly NodeDiagnostics[];
@@ -75,7 +76,10 @@ export function planNewCluster(cluster: string, swarm: SwarmInventory): NewClust
     throw createInitError('ClusterExists', cause);
   }
   const nodes = chooseNodes(swarm);
-  const usedPorts = [...swarm.publishedPorts, ...swarm.clusters.flatMap(listDeclaredPorts)];
+  const usedPorts = [
+    ...swarm.publishedPorts,
+    ...swarm.clusters.filter((spec) => !isPrivateCluster(spec)).flatMap(listDeclaredPorts),
+  ];
   const serverPort = findFreePort(DEFAULTS.servers.port, usedPorts);
   const memory = planMemory(nodes, swarm);
   return {

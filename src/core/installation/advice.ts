@@ -2,6 +2,7 @@
 import { type DiagnosticResults } from '../doctor/diagnostics';
 import { type DoctorFinding } from '../doctor/finding';
 import { CONTROL_NETWORK } from '../names';
+import { findDemotionObstacle } from '../swarm/other-services';
 import { DEFAULT_MTU } from './initial-service';
 import { type Reason } from '../reasons';
 
@@ -28,7 +29,10 @@ export const selectInstallationProblems = (
       severity !== 'note' && !RESOLVED.includes(code) && !(hasMtu && code === 'LinkNarrow'),
   );
 
-export const canMoveSwarmLead = ({ nodes }: SwarmFacts): boolean =>
+export const canMoveSwarmLead = ({ nodes, services, tasks }: DiagnosticResults): boolean =>
+  'value' in services &&
+  'value' in tasks &&
+  findDemotionObstacle({ services: services.value, tasks: tasks.value }, null) === null &&
   'value' in nodes &&
   nodes.value.filter(({ isManager }) => isManager).length >= MIN_MANAGERS_FOR_MOVE;
 

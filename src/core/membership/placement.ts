@@ -7,6 +7,7 @@ import { type ObservedNode, type ObservedService, type ObservedSwarm } from '../
 import { type ClusterView, type ServerView } from '../situation';
 import { type ClusterState } from '../state';
 import { resolveNode } from '../swarm/nodes';
+import { isPrivateCluster } from '../spec/private-cluster';
 
 export interface Placement {
   readonly nodeId: string | null;
@@ -106,7 +107,11 @@ export function getPublishedPort({ service, nodeId }: ServerView): number | null
 }
 
 /** Finds another service of the cluster that publishes the port that this server is to use. */
-export function findPortHolder(server: ServerView, { swarm }: PortView): ObservedService | null {
+export function findPortHolder(
+  server: ServerView,
+  { swarm, situation }: PortView,
+): ObservedService | null {
+  if (isPrivateCluster(situation.record.spec)) return null;
   const { nodeId, spec, isRemoved } = server;
   if (isRemoved || nodeId === null || getPublishedPort(server) === spec.port) return null;
   const isHolder = (service: ObservedService): boolean => {

@@ -8,6 +8,7 @@ import { isOffSiteLocationLeft } from '../remote/spec';
 import { type OffSiteRetentionSpec } from '../remote/types';
 import { effectiveOffSiteRetention } from '../retention/off-site';
 import { TIERS } from '../retention/tiers';
+import { isPrivateCluster } from './private-cluster';
 
 export interface SpecChangeImpact {
   /**
@@ -25,7 +26,8 @@ export function listSpecChangeImpacts(before: Spec, after: Spec): readonly SpecC
     ...offSiteChanged(before, after),
     ...protectionReduced(before, after),
     ...storageChanged(before, after),
-    ...endpointPortsClosed(before, after),
+    ...portsChanged(before, after),
+    ...lockCapacityHalved(before, after),
     ...before.servers.flatMap((server) => serverChanged(server, after)),
     ...before.servers.flatMap((server) => locationChanged(server, after)),
   ];
@@ -91,7 +93,25 @@ function protectionReduced(before: Spec, after: Spec): readonly SpecChangeImpact
   ];
 }
 
-function endpointPortsClosed(before: Spec, after: Spec): readonly SpecChangeImpact[] {
+/** PostgreSQL 19 needs twice the value for the same number of locks. */
+function lockCapacityHalved(
+  { postgres: from }: Spec,
+  { postgres: to }: Spec,
+): readonly SpecChangeImpact[] {
+  const name = 'max_locks_per_transaction';
+  const needed = 2 * Number(from.parameters[name]);
+  const isHalved = from.version < 19 && to.version >= 19 && Number(to.parameters[name]) < needed;
+  const text = `PostgreSQL 19 holds half as many locks with the same ${name}; set it to ${needed} to keep the capacity`;
+  return isHalved ? [reversibleConsequence(text)] : [];
+}
+
+function portsChanged(before: Spec, after: Spec): readonly SpecChangeImpact[] {
+  if (isPrivateCluster(before) !== isPrivateCluster(after)) {
+    const text = isPrivateCluster(after)
+      ? 'all published ports will close, so only clients on an overlay network can connect'
+      : "the cluster's ports will be published on every interface of its nodes";
+    return [reversibleConsequence(text)];
+  }
   return (['port', 'readOnlyPort'] as const).flatMap((field) => {
     const port = before.endpoint?.[field] ?? null;
     return port === null || port === after.endpoint?.[field]

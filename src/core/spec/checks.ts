@@ -49,6 +49,7 @@ import {
 } from './subnet';
 import { checkImportSpec } from '../import/spec';
 import { checkOldDataHolders, checkVersionChange } from '../major-upgrade/checks';
+import { isPrivateCluster } from './private-cluster';
 
 /** Validates a document whose fields already have the correct types. */
 export function checkSpec(
@@ -190,11 +191,14 @@ function checkPortConflicts(
   others: readonly ExistingCluster[],
   nodes: readonly ObservedNode[],
 ): ValidationFinding[] {
+  if (isPrivateCluster(spec)) return [];
   const taken = new Map<string, string>();
   const take = (binding: PortBinding | null, owner: string): void => {
     if (binding !== null) taken.set(binding.key, owner);
   };
-  for (const { cluster, servers = [], endpoint } of others) {
+  for (const { cluster, servers = [], endpoint } of others.filter(
+    (each) => !isPrivateCluster(each),
+  )) {
     for (const { name, node, port } of servers) {
       take(resolvePortBinding(node, port, nodes), `server ${name} in cluster ${cluster}`);
     }

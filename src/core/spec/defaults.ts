@@ -323,13 +323,14 @@ function loggingOf({
 }
 
 function networkOf(
-  { subnet, mtu, encrypted }: NonNullable<PostgresCluster['spec']['network']> = {},
+  { subnet, mtu, encrypted, publishPorts }: NonNullable<PostgresCluster['spec']['network']> = {},
   free: string,
 ): NetworkSpec {
   return {
     subnet: subnet ?? free,
     ...(mtu === undefined ? {} : { mtu }),
     ...(encrypted === true ? { encrypted } : {}),
+    ...(publishPorts === false ? { publishPorts } : {}),
   };
 }
 

@@ -7,6 +7,7 @@ import { type ServerSpec, type Spec } from './spec';
 export interface ExistingCluster {
   readonly cluster: string;
   readonly subnet: string;
+  readonly network?: Spec['network'];
   /** The PostgreSQL major version of the cluster's data. Absent before initialization. */
   readonly dataVersion?: number;
   /** The servers that keep the data from before a major upgrade that can still be undone. */

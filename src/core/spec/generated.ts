@@ -285,6 +285,10 @@ export interface PostgresCluster {
        */
       mtu?: number;
       /**
+       * Whether servers and endpoints publish their ports on their nodes. Swarm publishes a port on every interface. If false, applications connect to the endpoint over an overlay network, and the port numbers in this file are unused. A change causes a rolling update.
+       */
+      publishPorts?: boolean;
+      /**
        * Whether to encrypt traffic between servers on different nodes with IPsec. Encryption uses additional CPU, and firewalls must allow IP protocol 50. Applies only when the network is created.
        */
       encrypted?: boolean;
@@ -1041,7 +1045,7 @@ export const DEFAULTS = {
   roles: { password: 'generated', connectionLimit: -1 },
   databases: { connectionLimit: -1 },
   subscriptions: { from: { tls: 'offered' } },
-  network: { encrypted: false },
+  network: { publishPorts: true, encrypted: false },
   servers: { port: 5432, replication: 'streaming', hotStandby: true, applyDelay: '0s' },
   endpoint: { port: 6432, pooling: 'session', drainTimeout: '1s', maxClients: 1000 },
   tls: { mode: 'offered' },

@@ -117,6 +117,7 @@ export interface NetworkSpec {
    */
   readonly mtu?: number;
   readonly encrypted?: true;
+  readonly publishPorts?: false;
 }
 
 export interface ResourcesSpec {

@@ -26,6 +26,7 @@ import {
   type DesiredSwarmObjectInputs,
 } from './desired';
 import { aliasesOf, JOINS_NETWORKS_LABEL } from './joined-networks';
+import { isPrivateCluster } from '../spec/private-cluster';
 
 export interface DesiredEndpoints {
   readonly network: DesiredNetwork;
@@ -209,14 +210,16 @@ function serviceOf(
       UpdateConfig: { Parallelism: 1, Order: 'stop-first' },
       EndpointSpec: {
         Mode: 'dnsrr',
-        Ports: [
-          {
-            Protocol: 'tcp',
-            TargetPort: POSTGRES_PORT,
-            PublishedPort: port,
-            PublishMode: 'host',
-          },
-        ],
+        Ports: isPrivateCluster(spec)
+          ? []
+          : [
+              {
+                Protocol: 'tcp',
+                TargetPort: POSTGRES_PORT,
+                PublishedPort: port,
+                PublishMode: 'host',
+              },
+            ],
       },
     },
   };

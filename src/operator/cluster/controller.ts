@@ -93,6 +93,7 @@ export interface ControllerPorts {
   readonly onRecords?: (record: SpecRecord, state: ClusterState) => void;
   /** Returns the problems of the installation, which every cluster's status shows. */
   readonly warnings?: (cluster: string) => readonly ClusterWarning[];
+  readonly swarmLeadAdvice?: () => string | null;
   /** Restores the time at which a condition changed under an earlier leader. */
   readonly backdate?: (cluster: string, condition: Condition) => Condition;
   /** The recorder for reconciliation metrics. If absent, no metrics are collected. */
@@ -344,8 +345,10 @@ export class ClusterController implements ClusterReconcileLoop {
       ({ condition }) => this.#ports.backdate?.(this.cluster, condition) ?? condition,
     );
     const status = buildClusterStatus(view, this.#decision ?? decide(view.situation), conditions);
+    const swarmLeadAdvice = status.swarmLead === undefined ? null : this.#ports.swarmLeadAdvice?.();
     return {
       ...status,
+      ...(swarmLeadAdvice == null ? {} : { swarmLeadAdvice }),
       warnings: [...(status.warnings ?? []), ...(this.#ports.warnings?.(this.cluster) ?? [])],
     };
   }
@@ -503,7 +506,7 @@ export class ClusterController implements ClusterReconcileLoop {
     if (step.kind === 'remove-volumes') {
       this.#memory.applyEvent({ kind: 'volumes-removed', server: step.server });
     }
-    if (step.kind === 'update-service') {
+    if (step.kind === 'update-service' && step.service.isEndpoint !== true) {
       this.#memory.applyEvent({ kind: 'service-updated', server: step.service.server });
     }
   }
