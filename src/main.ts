@@ -8,6 +8,7 @@ import { errorMessage } from './core/errors';
 import type * as Endpoint from './endpoint/main';
 import type * as Watchdog from './instance/lease/watchdog-process';
 import type * as InstanceManager from './instance/main';
+import type * as DumpRelay from './operator/dump-relay';
 import type * as Operator from './operator/main';
 
 // Define `navigator`, which `pg` uses to detect its runtime. Without it, `pg` falls back to a check
@@ -30,6 +31,8 @@ async function main(argv: readonly string[]): Promise<number> {
       );
     case 'instance':
       return (require('./instance/main') as typeof InstanceManager).runInstance(process.env);
+    case 'dump-relay':
+      return (require('./operator/dump-relay') as typeof DumpRelay).relayDump(argv[1] ?? '');
     case 'endpoint':
       return (require('./endpoint/main') as typeof Endpoint).runEndpoint(process.env);
     default:

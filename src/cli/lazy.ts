@@ -13,8 +13,10 @@ import type * as Cutover from './commands/cutover';
 import type * as Delete from './commands/delete';
 import type * as Doctor from './commands/doctor';
 import type * as Drill from './commands/drill';
+import type * as Dump from './commands/dump';
 import type * as Events from './commands/events';
 import type * as Fence from './commands/fence';
+import type * as FenceAll from './commands/fence-all';
 import type * as Image from './commands/image';
 import type * as Init from './commands/init';
 import type * as Install from './commands/install';
@@ -59,8 +61,10 @@ export const lazyCommands = {
   delete: (): typeof Delete => require('./commands/delete') as typeof Delete,
   doctor: (): typeof Doctor => require('./commands/doctor') as typeof Doctor,
   drill: (): typeof Drill => require('./commands/drill') as typeof Drill,
+  dump: (): typeof Dump => require('./commands/dump') as typeof Dump,
   events: (): typeof Events => require('./commands/events') as typeof Events,
   fence: (): typeof Fence => require('./commands/fence') as typeof Fence,
+  fenceAll: (): typeof FenceAll => require('./commands/fence-all') as typeof FenceAll,
   image: (): typeof Image => require('./commands/image') as typeof Image,
   init: (): typeof Init => require('./commands/init') as typeof Init,
   install: (): typeof Install => require('./commands/install') as typeof Install,

@@ -1,4 +1,5 @@
 /** The external dependencies of the commands, injected so that tests can replace them. */
+import { type Readable } from 'node:stream';
 import { type DecisionRecording } from '../core/memory/recording';
 import { type HistoryEntry } from '../core/history';
 import { type ObservedSwarm } from '../core/observation';
@@ -50,7 +51,7 @@ export interface SwarmConnection {
   deployedClusters(): Promise<ReadonlyMap<string, string>>;
   /** Returns the image of the operator service, or null if the service does not exist. */
   operatorImage(): Promise<string | null>;
-  /** Returns a service's log as a multiplexed Docker stream (see `operator/frames.ts`). */
+  /** Returns a service's log as a multiplexed Docker stream (see `adapters/frames.ts`). */
   serviceLog(service: string, options: LogOptions): Promise<NodeJS.ReadableStream>;
   /**
    * Returns the Docker queries for a support bundle. They cover the daemon and the cluster's
@@ -69,6 +70,8 @@ export interface SwarmConnection {
   directReports(isWanted: (service: string) => boolean): Promise<readonly DirectReport[]>;
   /** Runs a program in the operator container on the node that the CLI is connected to. */
   execute(execution: ExecRequest): Promise<number>;
+  /** Like `execute`, but returns the output. Destroying the stream closes the program's input. */
+  readOutput(command: readonly string[]): Promise<Readable>;
 }
 
 export type DirectReport = { readonly service: string } & (

@@ -21,7 +21,7 @@ import { type Shell } from './completion';
 import { type ConnectOptions } from './commands/connect';
 import { type DeleteOptions } from './commands/delete';
 import { type EventsOptions } from './commands/events';
-import { type FenceOptions } from './commands/fence';
+import { createFenceCommands } from './fence-commands';
 import { type LogsOptions } from './commands/logs';
 import { type PasswordOptions } from './commands/password';
 import { type PromoteOptions } from './commands/promote';
@@ -32,7 +32,11 @@ import { type RestartOptions } from './commands/restart';
 import { type SimulateOptions } from './commands/simulate';
 import { type StatusOptions } from './commands/status';
 import { type WhyCommandOptions } from './commands/why';
-import { createArchiveCommands, createRestoreCommands } from './recovery-commands';
+import {
+  createArchiveCommands,
+  createDumpCommand,
+  createRestoreCommands,
+} from './recovery-commands';
 import { addVerboseOption, hasVerboseOption } from './verbose';
 import { createResolveCommand } from './resolve-command';
 import { type TopOptions } from './commands/top';
@@ -63,6 +67,7 @@ export function buildProgram(basePorts: CliPorts, setExitCode: ExitCodeHandler):
     ...actionCommands(ports, setExitCode),
     ...createArchiveCommands(ports, setExitCode),
     ...createRestoreCommands(ports, setExitCode),
+    createDumpCommand(ports, setExitCode),
     ...maintenanceCommands(ports, setExitCode),
     ...createInstallationCommands(ports, setExitCode),
     createCommandWithHelp('completion')
@@ -151,7 +156,7 @@ function inspectionCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Comm
           Object.keys(CONNECTION_FORMATS),
         ),
       )
-      .option('--secret <NAME>', 'store the URI in a Docker secret for use by Swarm services')
+      .option('--secret <NAME>', 'store the settings in a Docker secret for use by Swarm services')
       .option('--ca', 'print the CA certificate for sslmode=verify-full')
       .option(
         '--ca-file <PATH>',
@@ -288,19 +293,7 @@ function maintenanceCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Com
       .action(async (cluster: string, name: string, options: PasswordOptions) => {
         setExitCode(await lazyCommands.password().run(ports, cluster, name, options));
       }),
-    createCommandWithHelp('fence')
-      .argument('<CLUSTER>', 'name of the cluster')
-      .argument('<SERVER>', 'server to fence')
-      .option('--yes', 'do not ask for confirmation')
-      .action(async (cluster: string, server: string, options: FenceOptions) => {
-        setExitCode(await lazyCommands.fence().runFence(ports, cluster, server, options));
-      }),
-    createCommandWithHelp('unfence')
-      .argument('<CLUSTER>', 'name of the cluster')
-      .argument('<SERVER>', 'server to unfence')
-      .action(async (cluster: string, server: string) => {
-        setExitCode(await lazyCommands.fence().runUnfence(ports, cluster, server));
-      }),
+    ...createFenceCommands(ports, setExitCode),
     createCommandWithHelp('restart')
       .argument('<CLUSTER>', 'name of the cluster')
       .argument('[SERVER]', 'restart only this server')

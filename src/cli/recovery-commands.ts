@@ -1,17 +1,24 @@
 /** Defines the commands for WAL archiving, backups and restores. */
 import { Argument, type Command, Option } from 'commander';
-import { parseDurationOption, parseSecondsOption, parseSizeOption } from './arguments';
+import {
+  collectOptionValues,
+  parseDurationOption,
+  parseSecondsOption,
+  parseSizeOption,
+} from './arguments';
 import { createCommandWithHelp } from './text/describe';
 import { type ExitCode } from './exit';
 import { lazyCommands } from './lazy';
 import { type CliPorts } from './ports';
-import { addRecoveryTargetOptions } from './restore-target';
+import { addRecoveryTargetOptions, RECOVERY_TARGET_OPTIONS } from './restore-target';
 import { type ArchiveCommandOptions } from './commands/archive';
 import { type BackupOptions } from './commands/backup';
 import { type DrillOptions } from './commands/drill';
 import { type LoadDumpOptions } from './commands/load-options';
 import { type RestoreOptions } from './commands/restore';
 import { type CutoverOptions } from './commands/cutover';
+import { DUMP_FORMATS } from '../core/backup/streamed-dump';
+import { type DumpOptions } from './commands/dump';
 
 export function createArchiveCommands(
   ports: CliPorts,
@@ -154,3 +161,42 @@ export function createRestoreCommands(
       ),
   ];
 }
+
+export const createDumpCommand = (
+  ports: CliPorts,
+  setExitCode: (code: ExitCode) => void,
+): Command =>
+  addRecoveryTargetOptions(
+    createCommandWithHelp('dump')
+      .argument('<CLUSTER>', 'name of the cluster')
+      .option('--database <NAME>', 'database to dump; default: spec.postgres.database')
+      .option(
+        '--schema <PATTERN>',
+        'dump only these schemas, or look for --table in them; can be repeated',
+        collectOptionValues,
+      )
+      .option(
+        '--table <PATTERN>',
+        'dump only these tables and their partitions; can be repeated',
+        collectOptionValues,
+      )
+      .addOption(
+        new Option('--format <FORMAT>', "pg_dump's output format")
+          .choices(DUMP_FORMATS)
+          .default('plain'),
+      )
+      .option('-o, --output <FILE>', 'output file; default: standard output')
+      .option(
+        '--transaction',
+        'enclose plain SQL in BEGIN and COMMIT, so that an incomplete dump changes nothing',
+      ),
+  )
+    .addOption(
+      new Option('--preview', 'dump the copy created by pgswarm restore --preview').conflicts([
+        ...RECOVERY_TARGET_OPTIONS,
+      ]),
+    )
+    .option('--wait <SECONDS>', 'how long to wait for the copy', parseSecondsOption, 86_400)
+    .action(async (cluster: string, options: DumpOptions) => {
+      setExitCode(await lazyCommands.dump().run(ports, cluster, options));
+    });

@@ -9,6 +9,18 @@ export interface RecoveryTargetOptions extends Omit<RecoveryTargetDocument, 'act
   readonly backup?: string;
 }
 
+export const RECOVERY_TARGET_OPTIONS = [
+  'time',
+  'lsn',
+  'xid',
+  'name',
+  'immediate',
+  'latest',
+  'exclusive',
+  'timeline',
+  'backup',
+] as const;
+
 export const addRecoveryTargetOptions = (command: Command): Command =>
   command
     .option('--time <TIME>', 'recover to this timestamp, such as 2026-11-21T17:14:59Z')

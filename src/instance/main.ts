@@ -11,6 +11,7 @@ import { openBundle } from './major-upgrade/bundle';
 import { closeArchives, openArchives, type Dependencies } from './wiring/archives';
 import { startUp, type BaseDependencies } from './wiring/dependencies';
 import { assembleRuntime } from './wiring/runtime';
+import { streamDump } from './backup/streamed-dump';
 
 /** Runs until SIGTERM or SIGINT, waits for PostgreSQL to stop, and returns the exit code. */
 export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number> {
@@ -60,7 +61,18 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
 }
 
 function servePeers(
-  { environment, keys, archive, backups, endpoints, superusers, probes, log }: Dependencies,
+  {
+    environment,
+    keys,
+    archive,
+    backups,
+    endpoints,
+    superusers,
+    probes,
+    machine,
+    scratchRestores,
+    log,
+  }: Dependencies,
   instance: Instance,
 ): Server {
   const { cluster, server, peerPort, volumeProblem } = environment;
@@ -70,6 +82,10 @@ function servePeers(
     key: keys.controls,
     onPromise: (request) => instance.promise(request),
     onSuperuser: (request) => superusers.open(request),
+    onDump: (request) =>
+      request.preview === null
+        ? streamDump(request, { address: machine, binDirectory: environment.binDirectory })
+        : scratchRestores.requirePreview(request.preview).dump(request),
     onActivity: () => probes.inspectActivity(),
     openUpgradeBundle: (id) => openBundle(environment.dataVolume, id),
     archive,

@@ -20,6 +20,7 @@ import {
 import { MemoryStore } from './memory-store';
 import { node } from './swarm-objects';
 import { empty, settle, withSwarm } from './world';
+import { type Workloads } from '../../src/core/swarm/other-services';
 
 /** The CLI's clock is two minutes later than the model's clock. */
 const NOW = new Date('2026-01-01T00:12:00.000Z');
@@ -57,6 +58,8 @@ export interface World {
   /** Returns the stored event history. If omitted, history requests fail. */
   readonly history?: (since: string | null) => Promise<readonly HistoryEntry[]>;
   readonly credentials?: OperatorClient['credentials'];
+  readonly workloads?: Workloads;
+  readonly readOutput?: SwarmConnection['readOutput'];
   /** The Docker secrets, keyed by name. */
   readonly secrets?: Map<string, string>;
   /** The Docker API for `doctor` and `init`. If omitted, their queries fail. */
@@ -190,6 +193,8 @@ export function portsOf(world: World, output: CliOutput): CliPorts {
     serviceLog: (service) => framed(world.logs?.[service]) ?? silent(),
     facts: () => Promise.resolve(FACTS),
     collectDiagnostics: () => collectSwarmDiagnostics(world.docker ?? { get: silent }),
+    workloads: () => Promise.resolve(world.workloads ?? { services: [], tasks: [] }),
+    readOutput: world.readOutput ?? silent,
     execute: silent,
   };
   const { signal } = new AbortController();

@@ -2,7 +2,7 @@ import { createServer, type Server } from 'node:http';
 import { connect, type AddressInfo } from 'node:net';
 import { Duplex } from 'node:stream';
 import { expect } from 'chai';
-import { createDockerStreamDemuxer } from '../../src/cli/operator/frames';
+import { createDockerStreamDemuxer } from '../../src/adapters/frames';
 import { formatLogLine, createLineSplitter } from '../../src/cli/text/log-lines';
 import { getJson } from '../../src/cli/operator/client';
 import { plainTextStyler } from '../../src/cli/text/output';

@@ -16,7 +16,7 @@ export interface JsonResponse {
 
 /** A file response: JSON metadata in `body`, and the file's bytes in `content`. */
 export interface FileResponse extends JsonResponse {
-  readonly content: { readonly bytes: number; readonly stream: Readable };
+  readonly content: { readonly bytes?: number; readonly stream: Readable };
 }
 
 export const jsonResponse = (value: unknown, status = 200): JsonResponse => ({

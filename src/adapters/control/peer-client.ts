@@ -319,7 +319,9 @@ export class PeerClient {
     const cached = this.#resolved.get(peer);
     if (cached !== undefined && performance.now() < cached.untilMs) return cached.addresses;
     const lookUp = this.#lookUp(peer);
-    const addresses = await awaitWithTimeout(PEER_TIMEOUT_MS, lookUp, () => unknownPeerError(peer)).then(
+    const addresses = await awaitWithTimeout(PEER_TIMEOUT_MS, lookUp, () =>
+      unknownPeerError(peer),
+    ).then(
       (found) => {
         this.#unlisted.delete(peer);
         return found;
@@ -343,7 +345,9 @@ export class PeerClient {
     if (host === undefined) return;
     const body = JSON.stringify({ to: peer, systemIdentifier: '0' });
     const query = { path: BACKUP_LIST_API_PATH, body, timeoutMs: PEER_TIMEOUT_MS };
-    const [probe] = await Promise.allSettled([this.#exchange.request({ host, port: this.#port }, query)]);
+    const [probe] = await Promise.allSettled([
+      this.#exchange.request({ host, port: this.#port }, query),
+    ]);
     if (probe.status === 'fulfilled' && probe.value.status === OK) this.#unlisted.set(peer, [host]);
     else this.#unlisted.delete(peer);
   }

@@ -33,6 +33,7 @@ import { type SigningKeys } from './signing';
 import { createSignedServer, type AuthenticatedRequest } from './signed-server';
 import { type EndpointAnnouncement, type EndpointNeighbors } from '../../core/endpoint/status';
 import { parseEndpointAnnouncement } from './endpoint-announcement';
+import { type StreamedDumpRequest } from '../../core/backup/streamed-dump';
 
 export const LEASE_EXTENSION_API_PATH = '/v1/promise';
 export const ARCHIVE_LIST_API_PATH = '/v1/archive';
@@ -42,6 +43,7 @@ export const BACKUP_FILE_LIST_API_PATH = '/v1/backups/files';
 export const BACKUP_FILE_API_PATH = '/v1/backups/file';
 export const UPGRADE_BUNDLE_API_PATH = '/v1/upgrade-bundle';
 export const SUPERUSER_API_PATH = '/v1/superuser';
+export const DUMP_API_PATH = '/v1/dump';
 export const ACTIVITY_API_PATH = '/v1/activity';
 /**
  * The HTTP status returned when a request reaches the wrong server. This can happen after an IP
@@ -72,6 +74,7 @@ export interface PeerServerPorts {
     readonly isForStandby?: boolean;
     readonly keepsPassword?: boolean;
   }) => Promise<string>;
+  readonly onDump?: (request: StreamedDumpRequest) => Readable;
   /** Reads the current sessions for `pgswarm top`. */
   readonly onActivity?: () => Promise<ServerActivity>;
   /** Opens the bundle of a major upgrade's attempt, or returns null if there is none. */
@@ -215,6 +218,7 @@ async function handlePeerRequest(
     onPromise,
     onSuperuser,
     onActivity,
+    onDump,
     openUpgradeBundle,
     archive,
     backups,
@@ -255,6 +259,8 @@ async function handlePeerRequest(
       );
     case UPGRADE_BUNDLE_API_PATH:
       return await serveUpgradeBundle(openUpgradeBundle, requireStringField(payload, 'id'));
+    case DUMP_API_PATH:
+      return serveDump(onDump, payload['dump'] as StreamedDumpRequest);
     case ACTIVITY_API_PATH:
       return jsonResponse((await onActivity?.()) ?? null);
     case SUPERUSER_API_PATH:
@@ -273,6 +279,11 @@ async function handlePeerRequest(
         `The instance manager does not support the path ${path}.`,
       );
   }
+}
+
+function serveDump(onDump: PeerServerPorts['onDump'], request: StreamedDumpRequest): FileResponse {
+  if (onDump === undefined) throw invalidRequestError('This server does not stream dumps.');
+  return { ...jsonResponse({}), content: { stream: onDump(request) } };
 }
 
 /** Sends compact histories only on request, because versions before 0.3.0 cannot read them. */

@@ -123,7 +123,7 @@ async function sendFile(
 ): Promise<void> {
   response.writeHead(status, {
     'content-type': 'application/octet-stream',
-    'content-length': content.bytes,
+    ...(content.bytes === undefined ? {} : { 'content-length': content.bytes }),
     [FILE_METADATA_HEADER]: body,
     ...headers,
   });

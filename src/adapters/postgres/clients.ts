@@ -18,6 +18,7 @@ export async function runPostgresClient(
 ): Promise<string> {
   const version = await detectPostgresMajorVersion(options.binDirectory);
   const variables = {
+    ...options.variables,
     PGOPTIONS: buildSessionOptions(kind, version, settings),
     ...(password === undefined ? {} : { PGPASSWORD: password }),
   };

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { OperatingError } from '../../core/errors';
 import { spawnChild } from '../child-process/spawn';
-import { type Readable } from 'node:stream';
+import { type Readable, type Writable } from 'node:stream';
 
 export interface ProgramOptions {
   /** Directory of the PostgreSQL binaries. If empty, PATH is searched. */
@@ -21,6 +21,8 @@ export interface ProgramOptions {
   readonly omitted?: RegExp;
   /** Standard input. Abort the program if the stream fails. */
   readonly input?: Readable;
+  /** Receives standard output, and is not ended. Abort the program if the stream fails. */
+  readonly output?: Writable;
 }
 
 /** Maximum number of output lines in an error message. */
@@ -87,7 +89,8 @@ export async function runProgram(
   options.input?.pipe(child.stdin.on('error', () => undefined));
   const output: Buffer[] = [];
   const lines: string[] = [];
-  child.stdout.on('data', (part: Buffer) => output.push(part));
+  const copied = options.output === undefined ? null : forwardOutput(child.stdout, options.output);
+  if (copied === null) child.stdout.on('data', (part: Buffer) => output.push(part));
   const handleLine = (line: string): void => {
     if (line.trim() === '') return;
     options.onLine?.(line);
@@ -108,6 +111,7 @@ export async function runProgram(
     child.on('error', reject);
     child.on('close', () => resolve(child.exitCode ?? child.signalCode ?? 'unknown'));
   }).finally(() => options.signal?.removeEventListener('abort', end));
+  await copied;
   handleLine(partialLine);
   options.signal?.throwIfAborted();
   const text = Buffer.concat(output).toString('utf8');
@@ -121,4 +125,11 @@ export async function runProgram(
     );
   }
   return text;
+}
+
+/** A child process does not close while its output is unread, so a closed destination discards the rest. */
+function forwardOutput(from: Readable, to: Writable): Promise<void> {
+  from.pipe(to, { end: false });
+  to.once('close', () => from.resume());
+  return new Promise((resolve) => from.once('close', resolve));
 }

@@ -24,18 +24,27 @@ export interface RestorePreviewCommandOptions extends RecoveryTargetOptions {
   readonly wait: number;
 }
 
-export async function startRestorePreview(
+export async function requestPreview(
   ports: CliPorts,
   cluster: string,
   options: RestorePreviewCommandOptions,
-): Promise<ExitCode> {
+  purpose: Pick<ScratchRestoreRequest, 'isForDump'> = {},
+): Promise<{ readonly after: ClusterState; readonly request: ScratchRestoreRequest }> {
   const spec = await readActiveSpec(ports.connect().store, cluster);
-  const { server = null, backup = null, wait } = options;
+  const { server = null, backup = null } = options;
   const target = parseRecoveryTargetOptions(options);
   if (server !== null) requireServer(spec, server);
   const at = ports.now().toISOString();
   const by = ports.user;
-  const request: ScratchRestoreRequest = { kind: 'preview', target, backup, server, by, at };
+  const request: ScratchRestoreRequest = {
+    kind: 'preview',
+    target,
+    backup,
+    server,
+    by,
+    at,
+    ...purpose,
+  };
   const { after } = await submitRequest(ports, cluster, {
     verb: 'restore',
     message: `${ports.user} requested ${describeScratchRestore(request)}`,
@@ -45,10 +54,19 @@ export async function startRestorePreview(
       return recordScratchRestoreRequest(state, request);
     },
   });
-  const { words } = await waitForPreview(ports, after, request, wait);
+  return { after, request };
+}
+
+export async function startRestorePreview(
+  ports: CliPorts,
+  cluster: string,
+  options: RestorePreviewCommandOptions,
+): Promise<ExitCode> {
+  const { after, request } = await requestPreview(ports, cluster, options);
+  const { words } = await waitForPreview(ports, after, request, options.wait);
   const { output } = ports;
   output.print(`${words}. Cluster ${cluster} is unchanged.`);
-  for (const note of describeOmittedLosses(after.losses, target)) output.print(note);
+  for (const note of describeOmittedLosses(after.losses, request.target)) output.print(note);
   output.print(`Inspect: pgswarm psql ${cluster} --preview`);
   const kept = formatDuration(PREVIEW_LIFETIME_MS);
   output.print(
@@ -74,7 +92,7 @@ export async function endRestorePreview(ports: CliPorts, cluster: string): Promi
   return EXIT_SUCCESS;
 }
 
-async function waitForPreview(
+export async function waitForPreview(
   ports: CliPorts,
   submitted: ClusterState,
   { at }: ScratchRestoreRequest,

@@ -8,7 +8,7 @@ import { DockerClient } from '../../adapters/swarm/dockerode';
 import { dockerConnectionOptions } from '../../adapters/swarm/docker';
 import { type DockerEndpoint } from '../../adapters/swarm/endpoint';
 import { classifyDockerError } from '../../adapters/swarm/errors';
-import { createDockerStreamDemuxer } from './frames';
+import { createDockerStreamDemuxer } from '../../adapters/frames';
 
 /** A program to run, and the local streams to attach to it. */
 export interface ExecRequest {

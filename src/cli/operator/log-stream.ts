@@ -1,6 +1,6 @@
 /** Reads a service's log from all nodes through the Swarm manager. */
 import { finished } from 'node:stream/promises';
-import { createDockerStreamDemuxer } from './frames';
+import { createDockerStreamDemuxer } from '../../adapters/frames';
 import { createLineSplitter } from '../text/log-lines';
 import { type CliPorts, type LogOptions } from '../ports';
 

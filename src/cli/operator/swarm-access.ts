@@ -42,6 +42,7 @@ export function connectToSwarm(endpoint = findDockerEndpoint()): SwarmConnection
     attachedTo: (network) => listAttachedServices(docker, network),
     directReports: (isWanted) => collectDirectReports({ docker, exec }, isWanted),
     execute: (execution) => exec.run(execution),
+    readOutput: (command) => exec.tunnel(command),
   };
 }
 

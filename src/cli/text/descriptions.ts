@@ -233,16 +233,29 @@ export const COMMAND_DESCRIPTIONS = {
       'pgswarm password orders app',
     ],
   },
+  dump: {
+    description:
+      'Runs pg_dump on the primary, and writes the dump to standard output or a file. With a recovery target, it dumps a temporary copy that is restored to that point, while the cluster keeps running.',
+    summary: 'dump a database or table, as it is or as it was',
+    examples: [
+      'pgswarm dump orders --format custom -o orders.dump',
+      'pgswarm dump orders --table coupons --time 2026-11-21T17:14:59Z --transaction',
+    ],
+  },
   fence: {
     description:
-      'Stops PostgreSQL on one server and keeps it stopped, even across node restarts, until you unfence it. The data is kept. Fencing the primary stops all writes and does not trigger a failover.',
+      'Stops PostgreSQL on one server, or with --all on the whole cluster, and keeps it stopped, even across node restarts, until you unfence it. The data is kept. Fencing the primary stops all writes and does not trigger a failover.',
     summary: 'stop a server and keep it stopped',
-    examples: ['pgswarm fence orders pg2', 'pgswarm fence orders pg1 --yes'],
+    examples: [
+      'pgswarm fence orders pg2',
+      'pgswarm fence orders pg1 --yes',
+      'pgswarm fence orders --all',
+    ],
   },
   unfence: {
     description: 'Unfences a server so that PostgreSQL can start again.',
     summary: 'allow a fenced server to start',
-    examples: ['pgswarm unfence orders pg2'],
+    examples: ['pgswarm unfence orders pg2', 'pgswarm unfence orders --all'],
   },
   restart: {
     description:

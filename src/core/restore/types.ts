@@ -182,13 +182,15 @@ export interface ScratchRestoreRequest {
   readonly isRemote?: true;
   /** For drills: also rehearse this major upgrade on the restored copy. */
   readonly upgrade?: UpgradeTarget;
+  /** For previews: the server removes the copy after one dump, even if the CLI has been killed. */
+  readonly isForDump?: true;
   readonly by: string;
   /** When the request was made, in ISO 8601. */
   readonly at: string;
 }
 
 /** Instructs an instance manager to run one drill or preview. */
-export interface ScratchRestoreInstruction {
+export interface ScratchRestoreInstruction extends Pick<ScratchRestoreRequest, 'isForDump'> {
   readonly id: string;
   readonly kind: ScratchRestoreKind;
   readonly target: RestoreTarget;
@@ -227,6 +229,8 @@ export interface ScratchRestoreProgress {
    */
   readonly state: 'running' | 'ready' | 'ended' | 'given up';
   readonly words: string;
+  /** A preview does not expire while it is being dumped. */
+  readonly isDumping?: true;
   /** The outcome of the restore, or null while recovery is in progress. */
   readonly outcome: ScratchRestoreOutcome | null;
 }

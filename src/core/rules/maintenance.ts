@@ -128,8 +128,8 @@ export const maintenanceRules: readonly Rule[] = [
     about:
       'A user has fenced the primary. The cluster cannot accept writes, and no standby is promoted automatically.',
     when: (view) => (view.primary !== null && isFenced(view, view.primary) ? view.primary : null),
-    because: ({ name }, { spec }) =>
-      `the cluster cannot accept writes because the primary ${name} is fenced. To start the server, run: pgswarm unfence ${spec.cluster} ${name}`,
+    because: ({ name }, { spec, state, servers }) =>
+      `the cluster cannot accept writes because the primary ${name} is fenced. To start the server, run: pgswarm unfence ${spec.cluster} ${servers.length > 1 && servers.every((each) => state.fenced.includes(each.name)) ? '--all' : name}`,
     condition: { type: 'Ready', reason: 'Fenced' },
   }),
   rule<readonly ServerView[]>({

@@ -202,6 +202,7 @@ function isPreviewExpired(
   work: ScratchRestoreProgress | null,
 ): boolean {
   const { situation, servers, nowMs } = view;
+  if (work?.isDumping === true) return false;
   if (work?.state === 'ready') {
     const { unpackMs, recoverMs } = work.outcome?.durations ?? ZERO_RESTORE_DURATIONS;
     return Date.parse(situation.now) - Date.parse(at) - unpackMs - recoverMs > PREVIEW_LIFETIME_MS;
@@ -230,7 +231,7 @@ function describeProgress(view: ClusterView): string {
  * attempt gets a new ID, so that reports from earlier attempts are ignored.
  */
 function orderFor(view: ClusterView, { request }: ScratchRestoreTask): ScratchRestoreInstruction {
-  const { kind, target, backup, isRemote, upgrade } = request;
+  const { kind, target, backup, isRemote, upgrade, isForDump } = request;
   const { now } = view.situation;
   const id = `${kind}-${nextBackupId(new Date(Date.parse(now)), [])}`;
   const query = kind === 'drill' ? (view.spec.backup.drill?.query ?? null) : null;
@@ -242,6 +243,7 @@ function orderFor(view: ClusterView, { request }: ScratchRestoreTask): ScratchRe
     query,
     ...(isRemote === true ? { isRemote } : {}),
     ...(upgrade === undefined ? {} : { upgrade }),
+    ...(isForDump === true ? { isForDump } : {}),
   };
 }
 

@@ -5,6 +5,7 @@
 import { type ScratchRestoreOutcome } from '../../core/restore/types';
 import { type ScratchCopyInputs } from './scratch-copy';
 import { ScratchServer, type RecoveryRequest, type ScratchServerAccess } from './scratch-server';
+import { OpenPreview } from './open-preview';
 
 export interface RestorePreviewOptions {
   readonly copy: ScratchCopyInputs;
@@ -14,7 +15,13 @@ export interface RestorePreviewOptions {
   readonly access: ScratchServerAccess;
   readonly reportProgress: (description: string) => void;
   /** Called when the preview accepts connections. */
-  readonly onReady: (description: string, outcome: ScratchRestoreOutcome) => void;
+  readonly onReady: (
+    description: string,
+    outcome: ScratchRestoreOutcome,
+    open: OpenPreview,
+  ) => void;
+  /** Whether the preview ends after one dump. */
+  readonly isForDump?: boolean;
 }
 
 /**
@@ -40,8 +47,14 @@ export async function runRestorePreview(
     const { restoredTo, problem, message, end } = recovery;
     const outcome = { backup, restoredTo, durations, problem };
     if (end === 'failed' || end === 'shut down') return outcome;
-    onReady(message, outcome);
-    await server.ended(signal);
+    const open = new OpenPreview({
+      address: server.address,
+      binDirectory: copy.options.binDirectory,
+    });
+    onReady(message, outcome, open);
+    const isOver = (): boolean => options.isForDump === true && open.isDumpOver;
+    await server.ended(signal, isOver);
+    if (isOver()) return outcome;
     const description = 'the preview server exited unexpectedly. Check the log for the cause';
     return { ...outcome, problem: { reason: 'PreviewEnded', message: description } };
   } finally {

@@ -40,6 +40,7 @@ import { type InstalledPrograms } from '../major-upgrade/installed-programs';
 import { rehearseUpgrade } from '../major-upgrade/rehearsal';
 import { clearScratchSpace, withScratchSpace, type ScratchVolumes } from './scratch-space';
 import { type OffSiteRecall } from '../remote/recall';
+import { type OpenPreview } from './open-preview';
 
 export interface ScratchRestoreRunnerOptions
   extends Omit<ScratchCopyEnvironment, 'root'>, ScratchVolumes {
@@ -84,6 +85,7 @@ export class ScratchRestoreRunner {
   #active: ActiveRestore | null = null;
   #walSwitcher: WalSegmentSwitcher | null = null;
   #progress: ScratchRestoreProgress | null = null;
+  #open: OpenPreview | null = null;
   /** Serializes the restores, because they share one scratch directory. */
   #last: Promise<void>;
 
@@ -107,7 +109,16 @@ export class ScratchRestoreRunner {
   }
 
   report(): Pick<Report, 'rehearsal'> {
-    return { rehearsal: this.#progress };
+    const progress = this.#progress;
+    const isDumping = progress?.state === 'ready' && this.#open?.isDumping === true;
+    return { rehearsal: isDumping ? { ...progress, isDumping } : progress };
+  }
+
+  requirePreview(id: string): OpenPreview {
+    if (this.#open !== null && this.#progress?.id === id && this.#progress.state === 'ready') {
+      return this.#open;
+    }
+    throw new OperatingError('refused', 'PreviewEnded', 'the preview is not running');
   }
 
   applyOrder(order: ScratchRestoreInstruction | null, settings: InstanceSettings): void {
@@ -329,7 +340,9 @@ export class ScratchRestoreRunner {
       recovery: this.#recoveryOf(order, { plan, copy }),
       access: { port: this.#options.previewPort, hba: settings.hba },
       reportProgress: this.#progressReporter(order),
-      onReady: (message: string, outcome: ScratchRestoreOutcome) => {
+      isForDump: order.isForDump === true,
+      onReady: (message: string, outcome: ScratchRestoreOutcome, open: OpenPreview) => {
+        this.#open = open;
         const words = plan.caveat === null ? message : `${message}; ${plan.caveat}`;
         this.#setStatus(order, { state: 'ready', words, outcome });
       },

@@ -171,10 +171,10 @@ export class ScratchServer {
     }
   }
 
-  /** Waits for the server to exit. Throws if `signal` is aborted first. */
-  async ended(signal: AbortSignal): Promise<void> {
+  /** Waits for the server to exit, or for `isOver`. Throws if `signal` is aborted first. */
+  async ended(signal: AbortSignal, isOver: () => boolean): Promise<void> {
     const postmaster = this.#server?.postmaster;
-    while (postmaster !== undefined && !(await postmaster.exitsWithin(POLL_MS))) {
+    while (postmaster !== undefined && !isOver() && !(await postmaster.exitsWithin(POLL_MS))) {
       signal.throwIfAborted();
     }
   }

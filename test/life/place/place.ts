@@ -395,6 +395,8 @@ export class Place {
         serviceLog: never,
         facts: () => Promise.resolve([]),
         collectDiagnostics: never,
+        workloads: () => Promise.resolve({ services: [], tasks: [] }),
+        readOutput: never,
         createSecret: never,
         attachedTo: () => Promise.resolve(null),
         deployedClusters: () => Promise.resolve(new Map()),

@@ -1,0 +1,154 @@
+/** `pgswarm dump`: streams a dump of the primary, or of a copy that is restored to a recovery target. */
+import { addAbortSignal } from 'node:stream';
+import { createDockerStreamDemuxer } from '../../adapters/frames';
+import { type StreamedDumpRequest, type StreamedDumpResult } from '../../core/backup/streamed-dump';
+import { errorMessage } from '../../core/errors';
+import { type ClusterState } from '../../core/state';
+import { cancelOperations } from '../../core/transitions/cancellation';
+import { type DumpRelayRequest } from '../../operator/dump-relay';
+import { readActiveSpec, readState } from '../cluster';
+import { writeDumpOutput } from '../dump-output';
+import { createCommandError, EXIT_SUCCESS, type ExitCode } from '../exit';
+import { isOperatorNewer } from '../operator-support';
+import { queryLeaderWithRetry } from '../operator/leader';
+import { type CliPorts } from '../ports';
+import { RECOVERY_TARGET_OPTIONS } from '../restore-target';
+import { submitRequest } from '../submit-request';
+import { describeOmittedLosses } from '../text/data-loss-text';
+import { requestPreview, waitForPreview, type RestorePreviewCommandOptions } from './preview';
+
+export interface DumpOptions extends RestorePreviewCommandOptions {
+  readonly database?: string;
+  readonly schema?: readonly string[];
+  readonly table?: readonly string[];
+  readonly format: StreamedDumpRequest['format'];
+  readonly output?: string;
+  readonly transaction?: boolean;
+  readonly preview?: boolean;
+}
+
+export async function run(
+  ports: CliPorts,
+  cluster: string,
+  options: DumpOptions,
+): Promise<ExitCode> {
+  const { format, output = '-', transaction = false } = options;
+  // The dump of a whole database commits by itself after its large objects.
+  if (transaction && (format !== 'plain' || (options.table ?? options.schema) === undefined)) {
+    throw createCommandError(
+      'ChoiceRefused',
+      '--transaction requires the plain format, and --table or --schema. For a whole database, pass the dump to pgswarm load.',
+    );
+  }
+  if (format !== 'plain' && output === '-' && process.stdout.isTTY) {
+    throw createCommandError(
+      'ChoiceRefused',
+      `The ${format} format is binary. Specify a file with --output.`,
+    );
+  }
+  if (!(await isOperatorNewer(ports, '0.4'))) {
+    throw createCommandError(
+      'VersionTooOld',
+      'Could not dump, because the operator is older than 0.5.0. To upgrade, run: pgswarm upgrade',
+    );
+  }
+  const hasTarget = RECOVERY_TARGET_OPTIONS.some((name) => options[name] !== undefined);
+  const chunks = (hasTarget ? dumpAtTarget : dump)(ports, cluster, options);
+  await writeDumpOutput(output, transaction ? inTransaction(chunks) : chunks);
+  return EXIT_SUCCESS;
+}
+
+/** `psql --single-transaction` is no substitute, because it commits when its input is cut short. */
+async function* inTransaction(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  let start = '\\set ON_ERROR_STOP on\nBEGIN;\n';
+  for await (const chunk of chunks) {
+    if (start !== '') yield Buffer.from(start);
+    start = '';
+    yield chunk;
+  }
+  yield Buffer.from('COMMIT;\n');
+}
+
+async function* dumpAtTarget(
+  ports: CliPorts,
+  cluster: string,
+  options: DumpOptions,
+): AsyncGenerator<Buffer> {
+  const { after, request } = await requestPreview(ports, cluster, options, { isForDump: true });
+  try {
+    const { id, words } = await waitForPreview(ports, after, request, options.wait);
+    for (const note of [`${words}.`, ...describeOmittedLosses(after.losses, request.target)]) {
+      ports.output.note(note);
+    }
+    yield* dump(ports, cluster, { ...options, preview: true }, id);
+  } finally {
+    await submitRequest(ports, cluster, {
+      verb: 'dump',
+      message: `${ports.user} ended the preview`,
+      grant: (state) =>
+        state.rehearsal?.request.at === request.at
+          ? cancelOperations(state, ['drill'], 'its dump has ended')
+          : state,
+    }).catch((error: unknown) => {
+      ports.output.note(
+        `Could not end the preview, so its server will remove it: ${errorMessage(error)}`,
+      );
+    });
+  }
+}
+
+function chooseSource(
+  { cluster, primary, rehearsal }: ClusterState,
+  isPreview: boolean,
+): { readonly server: string; readonly id: string | null } {
+  if (!isPreview) return { server: primary ?? '', id: null };
+  if (rehearsal?.begun?.order.kind === 'preview') {
+    return { server: rehearsal.begun.server, id: rehearsal.begun.order.id };
+  }
+  throw createCommandError('NoPreview', `There is no preview of ${cluster}.`);
+}
+
+async function* dump(
+  ports: CliPorts,
+  cluster: string,
+  options: DumpOptions,
+  previewId?: string,
+): AsyncGenerator<Buffer> {
+  const { store } = ports.connect();
+  const { postgres } = await readActiveSpec(store, cluster);
+  const state = (await readState(store, cluster))?.value;
+  if (state?.primary == null) {
+    throw createCommandError('NoPrimary', `${cluster} has no primary yet.`);
+  }
+  const {
+    database = postgres.database,
+    schema: schemas = [],
+    table: tables = [],
+    format,
+  } = options;
+  const { server, id } = chooseSource(state, options.preview === true);
+  const request = { database, schemas, tables, format, preview: previewId ?? id };
+  try {
+    yield* readDump(ports, { cluster, uid: state.uid, server, dump: request });
+  } catch (error) {
+    const cause = errorMessage(error).replace(/^pgswarm: /, '');
+    throw createCommandError('DumpFailed', `Could not dump ${database} on ${server}: ${cause}`);
+  }
+}
+
+/** Only the server's final frame proves that the dump is complete. */
+async function* readDump(ports: CliPorts, request: DumpRelayRequest): AsyncGenerator<Buffer> {
+  const command = ['pgswarm', 'dump-relay', JSON.stringify(request)];
+  const stream = await queryLeaderWithRetry(ports, () => ports.connect().readOutput(command));
+  const parts = { stdout: [] as Buffer[], stderr: [] as Buffer[] };
+  const demultiplex = createDockerStreamDemuxer((name, bytes) => parts[name].push(bytes));
+  for await (const chunk of addAbortSignal(ports.signal, stream)) {
+    demultiplex(chunk as Buffer);
+    yield* parts.stdout.splice(0);
+  }
+  const result = Buffer.concat(parts.stderr).toString();
+  if (!result.endsWith(']}')) throw new Error('the connection ended before the dump was complete');
+  const { error, warnings } = JSON.parse(result) as StreamedDumpResult;
+  if (error !== null) throw new Error(error);
+  for (const warning of warnings) ports.output.note(warning);
+}

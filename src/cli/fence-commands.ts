@@ -1,0 +1,47 @@
+/** Defines `fence` and `unfence`. */
+import { type Command } from 'commander';
+import { parseSecondsOption } from './arguments';
+import { type FenceAllOptions } from './commands/fence-all';
+import { type ExitCode } from './exit';
+import { lazyCommands } from './lazy';
+import { type CliPorts } from './ports';
+import { createCommandWithHelp } from './text/describe';
+
+function requireServerOrAll(command: Command): void {
+  const [hasServer, isAll] = [command.args.length > 1, command.getOptionValue('all') === true];
+  if (hasServer && isAll) command.error('error: specify either SERVER or --all');
+  if (!hasServer && !isAll) command.error("error: missing required argument 'SERVER'");
+}
+
+export const createFenceCommands = (
+  ports: CliPorts,
+  setExitCode: (code: ExitCode) => void,
+): Command[] => [
+  createCommandWithHelp('fence')
+    .argument('<CLUSTER>', 'name of the cluster')
+    .argument('[SERVER]', 'server to fence')
+    .option('--all', 'stop the whole cluster, beginning with the primary')
+    .option('--yes', 'do not ask for confirmation')
+    .option('--wait <SECONDS>', 'with --all: how long to wait', parseSecondsOption, 3600)
+    .hook('preAction', requireServerOrAll)
+    .action(async (cluster: string, server: string | undefined, options: FenceAllOptions) => {
+      setExitCode(
+        await (server === undefined
+          ? lazyCommands.fenceAll().stopCluster(ports, cluster, options)
+          : lazyCommands.fence().runFence(ports, cluster, server, options)),
+      );
+    }),
+  createCommandWithHelp('unfence')
+    .argument('<CLUSTER>', 'name of the cluster')
+    .argument('[SERVER]', 'server to unfence')
+    .option('--all', 'start the whole cluster, beginning with the primary')
+    .option('--wait <SECONDS>', 'with --all: how long to wait', parseSecondsOption, 3600)
+    .hook('preAction', requireServerOrAll)
+    .action(async (cluster: string, server: string | undefined, options: FenceAllOptions) => {
+      setExitCode(
+        await (server === undefined
+          ? lazyCommands.fenceAll().startCluster(ports, cluster, options)
+          : lazyCommands.fence().runUnfence(ports, cluster, server)),
+      );
+    }),
+];

@@ -1,0 +1,100 @@
+/**
+ * Runs pg_dump for `pgswarm dump`. It runs beside the server, because only this image is certain to have the
+ * server's major version.
+ */
+import { Transform, type Readable } from 'node:stream';
+import { encodeFrame } from '../../adapters/frames';
+import { runPostgresClient, type ClientProgramOptions } from '../../adapters/postgres/clients';
+import { type LocalPostgresAddress } from '../../adapters/postgres/local-connection';
+import { detectPostgresMajorVersion } from '../../adapters/postgres/new-data-directory';
+import {
+  buildStreamedDumpArguments,
+  DUMP_KEEPALIVE_MS,
+  TABLE_AND_CHILDREN_SINCE,
+  type StreamedDumpRequest,
+  type StreamedDumpResult,
+} from '../../core/backup/streamed-dump';
+import { errorMessage } from '../../core/errors';
+
+const MAX_WARNINGS = 50;
+
+export interface DumpSource {
+  readonly address: LocalPostgresAddress;
+  readonly binDirectory: string;
+}
+
+/** Returns the dump's frames. Destroying the stream stops pg_dump. */
+export function streamDump(request: StreamedDumpRequest, source: DumpSource): Readable {
+  const abort = new AbortController();
+  const warnings: string[] = [];
+  let error: string | null = null;
+  const output = new Transform({
+    transform: (chunk: Buffer, _, done) => done(null, encodeFrame('stdout', chunk)),
+    flush: (done) => {
+      const result: StreamedDumpResult = { error, warnings };
+      done(null, encodeFrame('stderr', Buffer.from(JSON.stringify(result))));
+    },
+  });
+  output.once('close', () => abort.abort());
+  const keepAlive = (): void => void output.push(encodeFrame('stdout', Buffer.alloc(0)));
+  const timer = setInterval(keepAlive, DUMP_KEEPALIVE_MS);
+  keepAlive();
+  const onLine = (line: string): void => {
+    if (warnings.length < MAX_WARNINGS) warnings.push(line);
+  };
+  void runDump(request, source, abort.signal, { output, onLine })
+    .catch((cause: unknown) => (error = errorMessage(cause)))
+    .finally(() => {
+      clearInterval(timer);
+      output.end();
+    });
+  return output;
+}
+
+async function runDump(
+  request: StreamedDumpRequest,
+  { address, binDirectory }: DumpSource,
+  signal: AbortSignal,
+  streams: Pick<ClientProgramOptions, 'output' | 'onLine'>,
+): Promise<void> {
+  // Unlike --dbname, PGDATABASE is never read as a connection string.
+  const variables = {
+    PGHOST: address.socketDirectory,
+    PGPORT: String(address.port),
+    PGUSER: 'postgres',
+    PGDATABASE: request.database,
+    PGAPPNAME: 'pgswarm dump',
+  };
+  const options = { binDirectory, variables, signal };
+  const version = await detectPostgresMajorVersion(binDirectory);
+  const selection = buildStreamedDumpArguments(request, version);
+  const needsChildren = version < TABLE_AND_CHILDREN_SINCE && request.tables.length > 0;
+  const children = needsChildren ? await listChildTables(selection, options) : [];
+  await runPostgresClient('pg_dump', [...selection, ...children.map((name) => `--table=${name}`)], {
+    ...options,
+    ...streams,
+  });
+}
+
+/** Only pg_dump knows which tables its patterns match. Its verbose comments contain their OIDs. */
+async function listChildTables(
+  selection: readonly string[],
+  options: ClientProgramOptions,
+): Promise<readonly string[]> {
+  const schema = await runPostgresClient(
+    'pg_dump',
+    [...selection, '--format=plain', '--section=pre-data', '--verbose'],
+    options,
+  );
+  const oids = [...schema.matchAll(/^-- TOC entry \d+ \(class 1259 OID (\d+)\)$/gm)].map(
+    ([, oid]) => oid,
+  );
+  const query = `with recursive child(id) as (
+      select inhrelid from pg_inherits where inhparent = any('{${oids.join()}}')
+      union select inhrelid from pg_inherits join child on inhparent = id)
+    select coalesce(json_agg(id::regclass::text), '[]') from child`;
+  const settings = { search_path: 'pg_catalog' };
+  return JSON.parse(
+    await runPostgresClient('psql', ['-XAtc', query], { ...options, settings }),
+  ) as readonly string[];
+}

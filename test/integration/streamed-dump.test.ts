@@ -1,0 +1,90 @@
+import { type Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
+import { expect } from 'chai';
+import { createDockerStreamDemuxer } from '../../src/adapters/frames';
+import {
+  type StreamedDumpRequest,
+  type StreamedDumpResult,
+} from '../../src/core/backup/streamed-dump';
+import { streamDump, type DumpSource } from '../../src/instance/backup/streamed-dump';
+import { settingsWith } from './support/assignments';
+import { findBinDirectory, runAs } from './support/instance-process';
+import { eventually, LocalCluster } from './support/local-cluster';
+
+const database = 'host=elsewhere';
+const SESSIONS =
+  "from pg_stat_activity where application_name = 'pgswarm dump' and query ~ '^COPY'";
+
+async function read(stream: Readable): Promise<StreamedDumpResult & { readonly text: string }> {
+  const parts = { stdout: '', stderr: '' };
+  createDockerStreamDemuxer((name, bytes) => (parts[name] += bytes.toString()))(
+    await buffer(stream),
+  );
+  return { ...(JSON.parse(parts.stderr) as StreamedDumpResult), text: parts.stdout };
+}
+
+describe('a streamed dump', function () {
+  this.timeout(120_000);
+  let servers: LocalCluster<'pg1'> | undefined;
+  let source: DumpSource;
+  const sql = (text: string, options = {}) => servers!.at('pg1').sql(text, options);
+  const dump = (fields: Partial<StreamedDumpRequest>) =>
+    streamDump(
+      { database, format: 'plain', schemas: [], tables: [], preview: null, ...fields },
+      source,
+    );
+  const untilSessions = (count: string) =>
+    eventually(async () => (await sql(`select count(*) ${SESSIONS}`)) === count);
+
+  before(async function () {
+    const binDirectory = findBinDirectory();
+    if (binDirectory === null || runAs() === null) this.skip();
+    servers = await LocalCluster.create(binDirectory, ['pg1'], settingsWith({}));
+    const address = {
+      socketDirectory: await sql('show unix_socket_directories'),
+      port: Number(await sql('show port')),
+    };
+    source = { binDirectory, address };
+    await sql('create database shop');
+    await sql(
+      `create schema s; create table s.t (v text) partition by list (v);
+       create table s."Part 1" partition of s.t default; insert into s.t values ('in a partition');
+       create table t as select 'in public' v;
+       create table large as select repeat('x', 1000) from generate_series(1, 30000)`,
+      { database: 'shop' },
+    );
+    await sql(`alter database shop rename to "${database}"`);
+  });
+  after(() => servers?.end());
+
+  it("contains the partitions of the named schema's table", async () => {
+    const { text, error } = await read(dump({ schemas: ['s'], tables: ['t'] }));
+    expect(error).to.equal(null);
+    expect(text).to.include('in a partition').and.not.include('in public');
+  });
+
+  it('fails if one of the tables does not exist', async () => {
+    expect((await read(dump({ tables: ['t', 'missing'] }))).error).to.include('no matching tables');
+  });
+
+  it('waits for a slow reader, and then delivers every row', async () => {
+    const stream = dump({ tables: ['large'] });
+    await untilSessions('1');
+    expect((await read(stream)).text.match(/^x{1000}$/gm)).to.have.length(30_000);
+  });
+
+  it('reports a session that is terminated', async () => {
+    const stream = dump({ tables: ['large'] });
+    await untilSessions('1');
+    await sql(`select pg_terminate_backend(pid) ${SESSIONS}`);
+    expect((await read(stream)).error).to.include('large');
+  });
+
+  it('releases its locks when the reader goes away', async () => {
+    const stream = dump({ tables: ['large'] });
+    await untilSessions('1');
+    stream.destroy();
+    await untilSessions('0');
+    expect(await sql(`select count(*) ${SESSIONS}`)).to.equal('0');
+  });
+});
