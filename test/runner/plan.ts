@@ -51,7 +51,7 @@ const VERSION_SENSITIVE = words(`
   tablespaces-restored settings standby-timeline contents restore-subscriptions restore-summaries
   incremental logical-replication declared roles every-parameter parameter-forms diverged-wal
   rewind-after-crash fill-segment major-upgrade-obstacles monitoring activity hba-lines wal-check
-  restore restore-unstartable reserved-timeline
+  restore restore-unstartable reserved-timeline streamed-dump
 `);
 
 /** These test features that PostgreSQL 15 lacks. */
@@ -208,6 +208,7 @@ function everything(): readonly Part[] {
       e2e('documented-operations maintenance configuration notifications'),
       e2e('credentials watch gitops applications edits'),
     ]),
+    { name: 'swarm-shared', queues: [{ lab: 'test', jobs: e2e('shared-swarm') }] },
     // npm needs minutes of CPU time, and gets too small a share beside the containers of a busy lab.
     {
       name: 'swarm-package',
