@@ -1,3 +1,4 @@
+import { writeFileSync } from 'node:fs';
 import { type Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { expect } from 'chai';
@@ -44,6 +45,9 @@ describe('a streamed dump', function () {
       socketDirectory: await sql('show unix_socket_directories'),
       port: Number(await sql('show port')),
     };
+    // The dump runs as this process's user, which peer authentication would reject.
+    writeFileSync(await sql('show hba_file'), 'local all all trust\n');
+    await sql('select pg_reload_conf()');
     source = { binDirectory, address };
     await sql('create database shop');
     await sql(
