@@ -15,6 +15,8 @@ describe('clusters whose faults stay in place', () => {
 
   for (const [seed, title] of [
     [445033, 'return to a diverged former primary if its successor has acknowledged nothing'],
+    [500147, 'promote a requested server that only another operator can hear'],
+    [500451, 'name the forced promotion while the leader keeps changing'],
   ] as const) {
     it(title, async () => {
       const { violation } = await FAMILIES.lasting(seed, { servers: null, trace: null });

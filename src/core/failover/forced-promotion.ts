@@ -1,6 +1,10 @@
 /** Names the command that replaces a primary when the operator cannot do so safely. */
 import { type ClusterView } from '../situation';
-import { describeUnconfirmedPeers, detectPrimaryFailure } from './primary-failure';
+import {
+  describeUnconfirmedPeers,
+  detectPrimaryFailure,
+  isPrimaryNodeDown,
+} from './primary-failure';
 
 /** Returns a sentence to append to a message, or an empty string if there is no other server. */
 export function describeForcedPromotion({ spec, state, primary, servers }: ClusterView): string {
@@ -18,9 +22,9 @@ const OUTAGE_MS = 30_000;
 export function isOutageUnattended(view: ClusterView): boolean {
   const { situation, nowMs, primary, state } = view;
   const { acceptedAtMs, leadingSinceMs } = situation.observation;
-  if (primary?.report?.problem === null || nowMs - (acceptedAtMs ?? leadingSinceMs) <= OUTAGE_MS) {
-    return false;
-  }
+  // Each new leader measures the outage anew, but Swarm's verdict on the node lasts.
+  const isLasting = nowMs - (acceptedAtMs ?? leadingSinceMs) > OUTAGE_MS || isPrimaryNodeDown(view);
+  if (primary?.report?.problem === null || !isLasting) return false;
   return (
     state.change === null && (detectPrimaryFailure(view) ?? describeUnconfirmedPeers(view)) === null
   );

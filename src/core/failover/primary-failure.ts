@@ -218,16 +218,14 @@ function detectUnreachablePrimary(
  * An operator that is cut off from the overlay network may merely be unable to hear the primary. It leaves
  * time for another operator to take over, unless Swarm has lost the primary's node too.
  */
-function isSilenceInconclusive({ situation, swarm, primary, nowMs }: ClusterView): boolean {
-  const { isCutOff, leadingSinceMs } = situation.observation;
-  if (isCutOff !== true) return false;
-  const isNodeDown = swarm?.nodes.some(
-    ({ id, state }) => id === primary?.nodeId && state === 'down',
-  );
-  return (
-    isNodeDown !== true && nowMs - (primary?.lastSeenMs ?? leadingSinceMs) < CUT_OFF_PATIENCE_MS
-  );
+function isSilenceInconclusive(view: ClusterView): boolean {
+  const { isCutOff, leadingSinceMs } = view.situation.observation;
+  const silentMs = view.nowMs - (view.primary?.lastSeenMs ?? leadingSinceMs);
+  return isCutOff === true && !isPrimaryNodeDown(view) && silentMs < CUT_OFF_PATIENCE_MS;
 }
+
+export const isPrimaryNodeDown = ({ swarm, primary }: ClusterView): boolean =>
+  swarm?.nodes.some(({ id, state }) => id === primary?.nodeId && state === 'down') === true;
 
 /** Whether it is certain that the primary's peers have not extended its lease. */
 const isRuledOut = (view: ClusterView): boolean =>

@@ -72,7 +72,10 @@ const CONTACT_TIMEOUT_MS = 8_000;
 export function isOutOfTouch(view: ClusterView): boolean {
   const { primary, servers, state, nowMs, situation } = view;
   if (nowMs - situation.observation.leadingSinceMs < CONTACT_TIMEOUT_MS) return false;
-  if (primary?.report !== null) return false;
+  // A user may want to replace a primary that reports but cannot run.
+  const isUnwanted =
+    state.request !== null && primary?.report?.problem != null && primary.asPrimary === null;
+  if (primary?.report !== null && !isUnwanted) return false;
   const needed = state.request === null ? (state.contract?.peers ?? []) : [state.request.to];
   return servers.every(
     ({ name, report }) => report === null || (needed.length > 0 && !needed.includes(name)),
