@@ -17,6 +17,7 @@ describe('clusters whose faults stay in place', () => {
     [445033, 'return to a diverged former primary if its successor has acknowledged nothing'],
     [500147, 'promote a requested server that only another operator can hear'],
     [500451, 'name the forced promotion while the leader keeps changing'],
+    [500770, 'predict no failover that depends on operators without an overlay network'],
   ] as const) {
     it(title, async () => {
       const { violation } = await FAMILIES.lasting(seed, { servers: null, trace: null });

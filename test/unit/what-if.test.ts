@@ -11,6 +11,7 @@ import {
   type FailurePrediction,
 } from '../../src/core/what-if/what-if';
 import { running, spec, withReport, withState, withSwarm } from '../support/world';
+import { canAcknowledgeCommits } from '../../src/core/replication/sync';
 
 const servers = ['pg1', 'pg2', 'pg3'].map((name, index) => ({
   name,
@@ -303,5 +304,33 @@ describe('failure targets', () => {
     expect(find('n1', twins)).to.have.property('kind', 'problem');
     expect(lostIn(twins, ['server:n1'])).to.deep.equal({ servers: ['n1'], nodes: [] });
     expect(lostIn(twins, ['node:n1']).nodes).to.deep.equal(['id-n1']);
+  });
+});
+
+describe('a prediction for a synchronous cluster', () => {
+  const situation = synchronous('required');
+  const { reports } = situation.observation;
+  const changed = (from: ClusterSnapshot, server: string, fields: object) =>
+    withReport(from, server, { postgres: { ...reports[server]!.report.postgres, ...fields } });
+
+  it("does not mistake a standby's older report for lost WAL", () => {
+    const lsn = '9/0';
+    const primaryPosition = { term: situation.state!.term, lsn, confirmed: { pg2: lsn, pg3: lsn } };
+    const busy = { ...situation, observation: { ...situation.observation, primaryPosition } };
+    expect(predict(busy, 'n1').outcome).to.equal('promoted');
+  });
+
+  it('does not count on a standby that runs but cannot stream', () => {
+    const stalled = changed(changed(situation, 'pg3', { receiver: null }), 'pg1', { standbys: [] });
+    expect(predict(stalled, 'n2').outcome).to.equal('commits-wait');
+  });
+
+  it("expects no acknowledgement from a standby on the primary's former timeline", () => {
+    const can = (timeline: number) =>
+      canAcknowledgeCommits(
+        situation.state!,
+        changed(situation, 'pg1', { standbys: [], timeline }).observation.reports,
+      );
+    expect([can(1), can(2)]).to.deep.equal([true, false]);
   });
 });

@@ -127,10 +127,12 @@ export function canAcknowledgeCommits(
     return obeys?.term === term && follows === undefined ? (postgres ?? null) : null;
   };
   const observed = inTerm(primary);
-  const rows = observed?.state === 'primary' ? observed.standbys : [];
+  const { standbys: rows = [], timeline = 0 } = observed?.state === 'primary' ? observed : {};
   const following = wanted.names.filter((name) => {
     const own = inTerm(name);
-    const isStreaming = own?.state === 'standby' && own.receiver?.status === 'streaming';
+    // A WAL receiver calls itself streaming even while it fails to fetch the new timeline's history.
+    const isStreaming =
+      own?.state === 'standby' && own.receiver?.status === 'streaming' && own.timeline >= timeline;
     return isStreaming || rows.some((row) => row.server === name && row.state === 'streaming');
   });
   return following.length >= wanted.number;

@@ -19,6 +19,9 @@ import { buildClusterView } from '../build-view';
 import { renderSynchronousStandbyNames } from '../replication/sync';
 import { describeStep } from '../steps';
 import { type FailureTargets } from './failure-targets';
+import { getConfirmedLsns } from '../failover/primary-position';
+import { along } from '../postgres/position';
+import { type ConfirmedLsns } from '../replication/types';
 
 /** A decision that the operator would make. */
 export interface SimulatedDecision {
@@ -74,9 +77,16 @@ function withLoss(situation: ClusterSnapshot, lost: FailureTargets): ClusterSnap
   const primary = state?.primary ?? '';
   const taskId = observation.reports[primary]?.report.taskId ?? null;
   const ttlMs = state?.contract?.ttlMs ?? record.spec.failover.ttlMs;
+  const confirmed = state === null ? {} : getConfirmedLsns(buildClusterView(situation, state));
   const reports = Object.entries(observation.reports).map(([server, { report, seenAtMs }]) => {
     if (!lost.servers.includes(server)) {
-      return [server, { report: disconnectLostServers(report, primary, lost), seenAtMs }];
+      return [
+        server,
+        {
+          report: disconnectLostServers(withConfirmedWal(report, confirmed), primary, lost),
+          seenAtMs,
+        },
+      ];
     }
     const silentSinceMs = Math.min(seenAtMs, nowMs - REPORT_MAX_AGE_MS - 1);
     return [server, { report, seenAtMs: silentSinceMs }];
@@ -89,6 +99,23 @@ function withLoss(situation: ClusterSnapshot, lost: FailureTargets): ClusterSnap
       reports: Object.fromEntries(reports) as ClusterObservation['reports'],
       swarm: swarmWithout(situation, lost),
     },
+  };
+}
+
+/** A streaming standby's report can be older than the primary's, and would then suggest lost WAL. */
+function withConfirmedWal(report: Report, confirmed: ConfirmedLsns): Report {
+  const { postgres, server } = report;
+  const lsn = Object.hasOwn(confirmed, server) ? confirmed[server] : undefined;
+  if (
+    lsn === undefined ||
+    postgres.state !== 'standby' ||
+    postgres.receiver?.status !== 'streaming'
+  ) {
+    return report;
+  }
+  return {
+    ...report,
+    postgres: { ...postgres, receivedLsn: along(postgres).furthest(lsn, postgres.receivedLsn) },
   };
 }
 

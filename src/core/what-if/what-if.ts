@@ -21,6 +21,7 @@ import { describeManagerQuorum, computeManagerQuorum, type ManagerQuorum } from 
 import { estimateLeaderLossDowntime } from './leader-loss';
 import { simulateFailure, type SimulatedDecision, type FailureSimulation } from './simulate';
 import { findMissingPeers, listWriteBlockersWithoutQuorum } from './quorum-loss';
+import { isReceivingWal } from '../replication/cascade';
 
 /** Where the operator leader runs. This information is not part of `ClusterSnapshot`. */
 export interface OperatorPlacement {
@@ -85,7 +86,12 @@ export function predictFailureImpact(
   named: FailureTargets,
   operatorPlacement: OperatorPlacement,
 ): FailurePrediction {
-  const silent = buildClusterView(situation, state).servers.filter(({ report }) => report === null);
+  const view = buildClusterView(situation, state);
+  // A standby that cannot stream from a running primary is unlikely to do better after a failure.
+  const stalled = view.servers
+    .filter((each) => view.primary?.asPrimary != null && !isReceivingWal(each, view))
+    .map(({ name }) => name);
+  const silent = view.servers.filter(({ report }) => report === null);
   const lost = { ...named, servers: [...named.servers, ...silent.map(({ name }) => name)] };
   const nodes = situation.observation.swarm?.nodes ?? [];
   const gone = nodes.filter(({ id }) => lost.nodes.includes(id));
@@ -101,11 +107,22 @@ export function predictFailureImpact(
   const isPrimaryLost = state.primary !== null && lost.servers.includes(state.primary);
   const end =
     simulation === null ? null : buildClusterView(simulation.end, simulation.end.state ?? state);
+  if (isPrimaryLost && place.isLeadingOperatorLost && situation.observation.isCutOff === true) {
+    const because =
+      'the overlay network to all other operators is failing, so they may be unable to reach the standbys';
+    return { ...place, outcome: 'waits', because, ...NO_CHANGE, story: [], candidates: [] };
+  }
   return {
     ...place,
     ...(isPrimaryLost || state.primary === null
-      ? predictFailover(simulation, end, { state, managers, fault: classifyFault(place) })
-      : predictSurvivingPrimary(end, { state, managers, lost, fault: classifyFault(place) })),
+      ? predictFailover(simulation, end, { state, managers, stalled, fault: classifyFault(place) })
+      : predictSurvivingPrimary(end, {
+          state,
+          managers,
+          lost,
+          stalled,
+          fault: classifyFault(place),
+        })),
     story: simulation?.decisions ?? [],
     candidates: isPrimaryLost ? evaluateSurvivors(situation, state, named) : [],
   };
@@ -127,11 +144,7 @@ const NO_CHANGE = { successor: null, outage: null, loss: null };
 function predictFailover(
   simulation: FailureSimulation | null,
   end: ClusterView | null,
-  {
-    state,
-    managers,
-    fault,
-  }: { state: ClusterState; managers: ManagerQuorum; fault: FailureScenario },
+  { state, managers, stalled, fault }: Omit<Survivor, 'lost'>,
 ): Verdict {
   if (simulation === null || end === null) {
     const because = `${describeManagerQuorum(managers)}; failover is not possible until quorum is restored`;
@@ -142,7 +155,7 @@ function predictFailover(
     return { outcome: 'waits', because: simulation.decision.because, ...NO_CHANGE };
   }
   const chosen = simulation.decisions.find(({ rule }) => rule === 'failover-promote');
-  const awaited = describeBlockingSyncSet(end);
+  const awaited = describeBlockingSyncSet(end, stalled);
   const waiting =
     awaited === null
       ? ''
@@ -212,10 +225,14 @@ function evaluateSurvivors(
  * Describes the required synchronous standbys if too few are available for commits to complete.
  * Otherwise, returns null.
  */
-function describeBlockingSyncSet({ state, servers }: ClusterView): string | null {
+function describeBlockingSyncSet(
+  { state, servers }: ClusterView,
+  stalled: readonly string[],
+): string | null {
   const { wanted } = state.sync;
   const standbys = servers.filter(
-    ({ name, asStandby }) => name !== state.primary && asStandby !== null,
+    ({ name, asStandby }) =>
+      name !== state.primary && asStandby !== null && !stalled.includes(name),
   );
   const availableStandbys = standbys.filter(({ name }) => wanted?.names.includes(name) === true);
   return wanted === null || availableStandbys.length >= wanted.number
@@ -229,16 +246,17 @@ interface Survivor {
   readonly state: ClusterState;
   readonly managers: ManagerQuorum;
   readonly lost: FailureTargets;
+  readonly stalled: readonly string[];
   readonly fault: FailureScenario;
 }
 
 function predictSurvivingPrimary(
   end: ClusterView | null,
-  { state, managers, lost, fault }: Survivor,
+  { state, managers, lost, stalled, fault }: Survivor,
 ): Verdict {
   const primary = state.primary ?? '';
   if (end === null) return withoutOperator(state, managers, lost.servers);
-  const awaited = describeBlockingSyncSet(end);
+  const awaited = describeBlockingSyncSet(end, stalled);
   if (awaited !== null) {
     const because = `commits block until enough synchronous standbys are available (${awaited})`;
     return { outcome: 'commits-wait', because, ...NO_CHANGE };
