@@ -116,10 +116,10 @@ function assertCanPromote(
  * Returns a data loss warning for the user to confirm, or null if the promotion cannot cause data
  * loss.
  */
-function promotionWarning(
+export function promotionWarning(
   view: ClusterView,
   server: string,
-  options: PromoteOptions,
+  options: Pick<PromoteOptions, 'acceptDataLoss' | 'primaryIsDead'>,
 ): string | null {
   const target = view.servers.find(({ name }) => name === server);
   if (target === undefined) return null;
@@ -176,6 +176,7 @@ async function waitUntilPrimary(
       refused: (loaded) =>
         findAbortedSwitchover(loaded, to) ??
         findCancelledRequest(loaded, request) ??
+        findFailedPromotion(loaded, request) ??
         afterGracePeriod(findPromotionBlocker(loaded), getServerState(loaded.status, to)),
     });
   } catch (error) {
@@ -229,6 +230,20 @@ function findAbortedSwitchover({ view }: LoadedCluster, to: string): BlockingPro
   const { change, refusal: last } = view.state;
   if (change !== null || last?.to !== to) return null;
   return { reason: 'GivenUp', message: `the switchover was aborted: ${last.because}` };
+}
+
+function findFailedPromotion(
+  { view }: LoadedCluster,
+  { to }: PromotionRequest,
+): BlockingProblem | null {
+  const { change, request, lastChange: last } = view.state;
+  if (change !== null || request !== null || last?.kind !== 'failover' || last.from !== to) {
+    return null;
+  }
+  return {
+    reason: 'GivenUp',
+    message: `${to} failed, and ${last.to} has taken over: ${last.reason ?? 'see pgswarm events'}`,
+  };
 }
 
 function findCancelledRequest(

@@ -16,6 +16,7 @@ import { type Postgres } from '../world/postgres';
 import { contains, type Position } from '../world/wal';
 import { type World } from '../world/world';
 import { CONTAINER_REMOVED, POWER_LOST, type OpenFault } from './faults';
+import { promotionWarning } from '../../../src/cli/commands/promote';
 
 /** The time within which writes must resume. It includes elections of Swarm and of the operators. */
 export const PROGRESS_MS = 90_000;
@@ -178,6 +179,12 @@ export class Progress {
       acceptsLoss: flags.includes('--accept-data-loss'),
       primaryIsDead,
     };
+    const { situation } = this.#decided!;
+    // This throws if the command would refuse the request.
+    promotionWarning(buildClusterView(situation, situation.state!), request.to, {
+      acceptDataLoss: request.acceptsLoss,
+      primaryIsDead,
+    });
     world.trace('user', () => `promote ${request.to}${flags}`);
     world.changeState((state) => ({ ...state, request, refusal: null }));
     world.swarm.announce('config', specRecordName(world.cluster));
