@@ -105,6 +105,8 @@ export const DOCUMENTED_COMMANDS: Readonly<Record<string, readonly string[]>> = 
     'pgswarm promote orders pg1',
     'pgswarm fence orders pg1 --yes',
     'pgswarm unfence orders pg1',
+    'pgswarm fence orders --all --yes',
+    'pgswarm unfence orders --all',
   ],
   backups: [
     'pgswarm archive pause orders',
@@ -122,6 +124,7 @@ export const DOCUMENTED_COMMANDS: Readonly<Record<string, readonly string[]>> = 
     'pgswarm load orders 20261121T050000Z --database app',
     'pgswarm load orders 20261121T050000Z --database app --replace',
     'pgswarm load orders 20261121T050000Z --replace --yes',
+    'pgswarm dump orders --format custom -o orders.dump',
     'pgswarm drill orders',
     'pgswarm drill orders --server pg2',
   ],
@@ -151,8 +154,9 @@ export const DOCUMENTED_COMMANDS: Readonly<Record<string, readonly string[]>> = 
     'pgswarm apply -f examples/pair.yaml --wait',
     'pgswarm delete orders --volumes --yes',
     'pgswarm init orders > orders.yaml',
+    'pgswarm init orders --private > orders.yaml',
     "pgswarm init orders --require-tls --off-site 's3://backups?region=eu-central-1'",
-    "pgswarm init orders --require-tls --off-site 's3://orders-backups?region=eu-central-1' > orders.yaml",
+    "pgswarm init orders --private --require-tls --off-site 's3://orders-backups?region=eu-central-1' > orders.yaml",
   ],
 };
 /** The expected row count of `marks` after each restore. `Terminal` inserts two rows beforehand. */
@@ -194,6 +198,8 @@ export function describeChapters(...chapters: readonly string[]): void {
     for (const chapter of chapters) {
       it(chapter, async () => {
         if (chapter === 'restores') await terminal.createRecoveryTargets();
+        // The update after a key rotation makes pg2 the primary for a while, and pg1's data outdated.
+        if (chapter === 'deletion') await deployment.ready(CLUSTER, 'pg1');
         for (const line of DOCUMENTED_COMMANDS[chapter]!) {
           const said = await terminal.type(line);
           if (line.includes('--method dump')) {

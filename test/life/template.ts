@@ -78,7 +78,9 @@ function removeOld(): void {
   mkdirSync(KEPT, { recursive: true });
   for (const name of readdirSync(KEPT)) {
     const folder = join(KEPT, name);
-    if (Date.now() - statSync(folder).mtimeMs < KEPT_FOR_MS) continue;
+    // A concurrent run may have just renamed it.
+    const stats = statSync(folder, { throwIfNoEntry: false });
+    if (stats === undefined || Date.now() - stats.mtimeMs < KEPT_FOR_MS) continue;
     rmSync(folder, { recursive: true, force: true });
   }
 }

@@ -249,7 +249,7 @@ export const COMMAND_DESCRIPTIONS = {
     examples: [
       'pgswarm fence orders pg2',
       'pgswarm fence orders pg1 --yes',
-      'pgswarm fence orders --all',
+      'pgswarm fence orders --all --yes',
     ],
   },
   unfence: {
