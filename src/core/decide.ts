@@ -50,6 +50,7 @@ import { imageCheckRules } from './rules/image-checks';
 import { majorUpgradeRules } from './rules/major-upgrade';
 import { pendingMajorUpgradeRules } from './rules/major-upgrade-pending';
 import { membershipRules, pendingMembershipRules } from './rules/membership';
+import { strayTimelineRules } from './rules/stray-timeline';
 
 /** All rules, in evaluation order. */
 export const RULES: readonly Rule[] = [
@@ -85,6 +86,7 @@ export const RULES: readonly Rule[] = [
   ...databaseRules,
   ...endpointRules,
   ...collationRules,
+  ...strayTimelineRules,
   ...archiveRules,
   ...diskSpaceRules,
   ...backupScheduleRules,

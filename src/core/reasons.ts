@@ -265,6 +265,7 @@ type ConditionReason =
   | 'StorageMoving'
   | 'StoreTimeout'
   | 'StrangeFile'
+  | 'StrayTimeline'
   | 'StreamGoesOn'
   | 'SubnetTaken'
   | 'SubscriptionLacksChanges'

@@ -68,6 +68,12 @@ const HUNTS: readonly FixedLife[] = [
     '1,17,asynchronous,keep-2,tiers,summaries',
     'traffic.3525 increment.1273 lose-data.5401',
   ),
+  found(
+    'stray-timeline',
+    'a standby is promoted by hand',
+    '2,18,required,none,none',
+    'full.1 commit.1 promote-by-hand.1 commit.2 verify.1',
+  ),
   found('lost-pair-data', 'both servers lose their data', '2,18,required,none,none', 'lose-data.7'),
   found('lost-wal', 'the last commit is only off site', SINGLE, 'commit.1 lose-wal.1'),
   found(

@@ -40,7 +40,16 @@ const THEMES = {
   timelines: {
     suits: (layout) => layout.servers > 1 && expiresNothing(layout),
     stages: [
-      ['rewind', 'restore', 'switchover', 'failover', 'kill-writing', 'roll', 'renew'],
+      [
+        'rewind',
+        'restore',
+        'switchover',
+        'failover',
+        'kill-writing',
+        'roll',
+        'renew',
+        'promote-by-hand',
+      ],
       [...CHECKS, 'abandoned'],
     ],
   },
@@ -106,6 +115,7 @@ export function drawLayoutFor(theme: ThemeName, seed: number): Layout {
 
 const NEEDS: Readonly<Record<string, (layout: Layout) => boolean>> = {
   switchover: ({ servers }) => servers > 1,
+  'promote-by-hand': ({ servers }) => servers > 1,
   // These steps need a commit or an update while a possibly synchronous standby is down.
   failover: ({ servers, durability }) => servers > 1 && durability !== 'required',
   'emptied-failover': ({ servers, durability }) => servers > 1 && durability === 'asynchronous',

@@ -131,6 +131,7 @@ const HEADLINES: Readonly<Record<ConditionType, Headlines>> = {
     reasons: {
       ArchiveIncomplete: 'a WAL archive has a gap',
       NoBackup: 'no usable base backup exists',
+      StrayTimeline: 'restores would follow the wrong timeline',
     },
   },
   RestoreDrill: {

@@ -40,7 +40,11 @@ export function buildPendingPromotion(
   return {
     term: state.term + 1,
     start,
-    reservedTimeline: Math.max(used, start.timeline),
+    reservedTimeline: Math.max(
+      used,
+      start.timeline,
+      view.primary?.lastReport?.archive?.window?.timeline ?? 0,
+    ),
     fallback: change.cause === 'unusable' ? null : change.from,
     isStopped: servers.some(({ name, asStandby }) => name === change.to && asStandby === null),
   };

@@ -65,6 +65,30 @@ async function makeUnstartable(life: Life, random: Random): Promise<void> {
   await repair(life);
 }
 
+/** The standby is rewound, but its history file can reach the archives first. */
+async function promoteByHand(life: Life, random: Random): Promise<void> {
+  const server = random.pick(life.standbys);
+  const windows = (status: ClusterStatus) =>
+    status.servers.map(({ archive }) => archive?.recoveryWindow?.timeline);
+  const { primary } = life;
+  await life.until('the standby to stream', ({ servers }) =>
+    servers.some(({ name, streaming }) => name === server && streaming),
+  );
+  await life.place.probes.query(server, 'app', 'select pg_promote(false)');
+  await life.until('the standby to leave', ({ servers }) =>
+    servers.some(({ name, streaming }) => name === server && !streaming),
+  );
+  await life.place.sessions.close();
+  await life.until(
+    "the archives to offer the primary's timeline",
+    (status) =>
+      status.phase === 'Ready' &&
+      status.primary === primary &&
+      status.servers.every(({ name, streaming }) => streaming || name === status.primary) &&
+      windows(status).every((each) => each === status.timeline),
+  );
+}
+
 function removeFiles(volume: string, pattern: RegExp): void {
   for (const name of readdirSync(volume, { recursive: true, encoding: 'utf8' })) {
     if (pattern.test(name)) rmSync(join(volume, name));
@@ -306,6 +330,7 @@ export const DAMAGING: Readonly<Record<string, Verb>> = {
   'lose-wal': { weight: unlessDamaged, act: loseWal },
   'lose-tail': { weight: unlessDamaged, act: loseTail },
   'lose-data': { weight: unlessDamaged, act: loseData },
+  'promote-by-hand': { weight: ordinarily(2), act: promoteByHand },
   'kill-writing': { weight: ordinarily(2), act: killWhileWriting },
   'damage-wal': { weight: ordinarily(3), act: damageWal },
   'damage-backup': { weight: ordinarily(1), act: damageBackup },

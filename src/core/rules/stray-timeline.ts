@@ -1,0 +1,59 @@
+/**
+ * Archives and restores follow the highest timeline. If a standby is promoted by hand, pgswarm stops and
+ * rewinds it, but its history file may already be archived. Only a promotion gives the cluster a higher ID.
+ */
+import { listOperations } from '../operations/active';
+import { promotableStandbys } from '../restarts/rollout';
+import { isReceivingWal } from '../replication/cascade';
+import { type ClusterView } from '../situation';
+import { recordRestartRequest } from '../transitions/maintenance';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
+
+/** Uses only the primary's report, because two reports could lie on either side of a promotion. */
+function describeStrayTimeline({ primary, state }: ClusterView): string | null {
+  const [own, archived] = [
+    primary?.asPrimary?.timeline,
+    primary?.report?.archive?.window?.timeline,
+  ];
+  if (own === undefined || archived === undefined || archived <= own) return null;
+  return state.change === null && state.restore === null && own === state.timeline
+    ? `the archive contains timeline ${archived}, but the cluster is on timeline ${own}`
+    : null;
+}
+
+export const strayTimelineRules: readonly Rule[] = [
+  rule<string>({
+    id: 'timeline-overtake',
+    section: 'archive',
+    about:
+      "Switches over and back if the archive has a higher timeline than the primary's, which restores would follow.",
+    when: (view) => {
+      const because = describeStrayTimeline(view);
+      if (because === null || listOperations(view).length > 0) return null;
+      return promotableStandbys(view).some((each) => isReceivingWal(each, view)) ? because : null;
+    },
+    because: (because) => because,
+    steps: (because, { state, situation }) =>
+      buildStateUpdateSteps(
+        recordRestartRequest(state, {
+          id: situation.now,
+          servers: [state.primary ?? ''],
+          rollout: { because, primary: 'relieved', isRequested: true },
+        }),
+        {
+          summary: 'start a new timeline',
+          message: `${because}; switching over to start a new timeline`,
+        },
+      ),
+  }),
+  rule<string>({
+    id: 'timeline-stray',
+    section: 'archive',
+    about:
+      "The archive has a higher timeline than the primary's, and a switchover is not possible yet.",
+    when: describeStrayTimeline,
+    because: (because, { state }) =>
+      `${because}; until the next switchover, restores need --timeline ${state.timeline ?? ''}`,
+    condition: { type: 'RecoveryWindow', reason: 'StrayTimeline' },
+  }),
+];
