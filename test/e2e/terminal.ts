@@ -25,6 +25,7 @@ const TEMPORARY_ERRORS =
   /but not on the primary|has not received a backup list|currently no operator leader|the web UI is disabled|has no data yet/;
 /** Shell functions that stand in for the programs used in the documentation. */
 const SHELL = `
+  set -o pipefail
   pgswarm() { node "${ROOT}/dist/main.js" "$@"; }
   xdg-open() { test -n "$1"; }
   export -f pgswarm
@@ -96,6 +97,8 @@ export class Terminal {
 
   /** Creates recovery targets and a cluster file that restores to one of them. */
   async createRecoveryTargets(): Promise<void> {
+    await this.type(`pgswarm psql ${CLUSTER} --superuser -- -c 'create database shop'`);
+    await this.#deployment.sql(CLUSTER, 'create table coupons (id int)');
     const write = 'insert into marks values (1) returning pg_current_xact_id()';
     this.known.xid = await this.#deployment.sql(CLUSTER, write);
     this.known.moment = new Date().toISOString();
@@ -103,6 +106,7 @@ export class Terminal {
     const point = "select pg_create_restore_point('before-migration')";
     await this.#deployment.asSuperuser(CLUSTER, primary!, point);
     await this.#deployment.sql(CLUSTER, write);
+    await this.#deployment.sql(CLUSTER, 'drop table coupons');
     const text = readFileSync(join(ROOT, RESTORED), 'utf8');
     const there = text.replace(/time: .*/, `time: ${this.known.moment}`);
     this.#restored = this.#deployment.file('restored.yaml', there);

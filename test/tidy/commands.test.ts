@@ -14,7 +14,7 @@ function commandLines(text: string): readonly string[] {
   return [
     ...text.matchAll(/`pgswarm ([a-z][^`\n]*)/g),
     ...blocks.matchAll(/^ *pgswarm ([a-z].*)/gm),
-  ].map((match) => match[1]!);
+  ].flatMap((match) => match[1]!.split(' | pgswarm '));
 }
 
 /** Returns unknown commands and options. A line may list alternatives, as in `fence|unfence`. */

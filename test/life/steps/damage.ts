@@ -25,6 +25,7 @@ import { WAIT, type Life } from '../life';
 import { CLUSTER, LIST_BUCKET_EVERY_MS } from '../place/place';
 import { mark, untilEverywhere } from './marks';
 import { ordinarily, type Verb } from './verb';
+import { timelineHistoryFileName } from '../../../src/core/replication/timelines';
 
 /** PostgreSQL cannot start without this directory, which never contains anything durable. */
 const NEEDED_DIRECTORY = 'pg_notify';
@@ -74,7 +75,17 @@ async function promoteByHand(life: Life, random: Random): Promise<void> {
   await life.until('the standby to stream', ({ servers }) =>
     servers.some(({ name, streaming }) => name === server && streaming),
   );
-  await life.place.probes.query(server, 'app', 'select pg_promote(false)');
+  const { probes, swarm } = life.place;
+  const [settings] = await probes.query(
+    server,
+    'app',
+    "select current_setting('archive_command') as command, current_setting('data_directory') as directory",
+  );
+  const file = timelineHistoryFileName(life.place.status()!.timeline! + 1);
+  const archive = String(settings!['command']).replace('%f', file).replace('%p', `pg_wal/${file}`);
+  // PostgreSQL's archiver does not always get this far before the server is stopped.
+  const script = `cd "$0" && touch promote && kill -USR1 $(head -n 1 postmaster.pid) && until [ -f pg_wal/${file} ]; do sleep 0.01; done; ${archive}`;
+  await swarm.container(server).run('sh', '-c', script, String(settings!['directory']));
   await life.until('the standby to leave', ({ servers }) =>
     servers.some(({ name, streaming }) => name === server && !streaming),
   );
