@@ -3,9 +3,12 @@
 # compiled in a temporary container, from a copy of this source tree.
 set -eu
 
-exec docker run --rm --network host --security-opt label=disable \
+socket=/var/run/docker.sock
+case ${DOCKER_HOST:-} in unix://*) socket=${DOCKER_HOST#unix://} ;; esac
+
+exec docker -H "unix://$socket" run --rm --network host --security-opt label=disable \
   --env http_proxy --env https_proxy --env no_proxy --env npm_config_registry \
-  --volume /var/run/docker.sock:/var/run/docker.sock \
+  --volume "$socket:/var/run/docker.sock" \
   --volume "$(cd "$(dirname "$0")/../.." && pwd -P):/source:ro" --workdir /build \
   "${PGSWARM_BUILD_IMAGE:-node:24-trixie-slim}" sh -ec '
     (cd /source && cp -R package*.json tsconfig*.json crds docs manifests src /build)
