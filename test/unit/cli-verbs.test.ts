@@ -15,7 +15,15 @@ import { type ClusterSnapshot } from '../../src/core/situation';
 import { type ClusterState, type RoleChange } from '../../src/core/state';
 import { acts, portsOf, recordingOutput, world, type World } from '../support/cli-ports';
 import { type MemoryStore } from '../support/memory-store';
-import { running, spec, withDurability, withReport, withSpec, withState } from '../support/world';
+import {
+  stoppedReport,
+  running,
+  spec,
+  withDurability,
+  withReport,
+  withSpec,
+  withState,
+} from '../support/world';
 
 const pair = running();
 
@@ -278,6 +286,19 @@ const REFUSED: readonly Refused[] = [
 ];
 
 describe('commands', () => {
+  it('accept the forced promotion of a former primary that has not rejoined', async () => {
+    const situation = withReport(primaryGone(), 'pg2', {
+      postgres: stoppedReport('in production'),
+    });
+    const { state } = await type(
+      'promote orders pg2 --accept-data-loss --primary-is-dead --yes --wait 1',
+      situation,
+    );
+    expect(state.events.map(({ message }) => message).join()).to.include(
+      'requested the promotion of pg2',
+    );
+  });
+
   describe('reject without changing the state:', () => {
     for (const { name, command, situation = pair, says } of REFUSED) {
       it(`${command}: ${name}`, async () => {

@@ -48,6 +48,7 @@ import {
   withState,
   withSwarm,
 } from '../support/world';
+import { ARCHIVE as HEALTHY_ARCHIVE } from '../support/healthy';
 
 const { pair, asked, checkpointing, stopping, promoting } = switchover();
 /** pg2 has copied the shared data, but the state record still points to pg1's directory. */
@@ -474,6 +475,8 @@ const SALES_LOST: DataLoss = {
 
 const TRANSPARENT = { port: 6432, readOnlyPort: null, pooling: 'none', clientsMax: 100 } as const;
 const proxied = running({ endpoint: TRANSPARENT });
+
+const STRAY_ARCHIVE = { ...HEALTHY_ARCHIVE, window: { ...HEALTHY_ARCHIVE.window!, timeline: 2 } };
 
 const CASES: readonly Case[] = [
   { name: 'a spec without a record', situation: empty(), rule: 'declare' },
@@ -1292,6 +1295,20 @@ const CASES: readonly Case[] = [
     }),
     rule: 'drill-failed',
     because: /the last restore drill failed on pg2 at 2026-01-01T00:00:00.000Z: WAL is missing/,
+  },
+  {
+    name: "the primary's archive has a higher timeline",
+    situation: withReport(pair, 'pg1', { archive: STRAY_ARCHIVE }),
+    rule: 'timeline-overtake',
+    because: /contains timeline 2, but the cluster is on timeline 1/,
+  },
+  {
+    name: 'a higher timeline, and no standby to switch over to',
+    situation: withReport(running({ servers: pair.record.spec.servers.slice(0, 1) }), 'pg1', {
+      archive: STRAY_ARCHIVE,
+    }),
+    rule: 'timeline-stray',
+    because: /restores need --timeline 1/,
   },
   {
     name: 'a user fenced the standby',

@@ -65,7 +65,7 @@ describe('measured write downtime', () => {
     expect(still.answeredMs).to.equal(null);
     const standby = pair.observation.reports['pg2']!.report;
     const back = withReport(recorded, 'pg1', {
-      postgres: standby.postgres,
+      postgres: { ...standby.postgres, timeline: 2 } as typeof standby.postgres,
       obeys: { ...standby.obeys!, term },
     });
     expect(heard(still, 1_900, back)).to.include({ measuredMs: 200, answeredMs: 900 });

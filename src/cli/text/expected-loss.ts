@@ -9,15 +9,16 @@ import { createCommandError } from '../exit';
 import { formatAge, formatByteCount } from './quantity-text';
 
 /**
- * Returns the data loss warning as a list of sentences. Throws if the target's LSN is unknown
- * while the primary is still running.
+ * Returns the data loss warning as a list of sentences. Throws if the target's LSN is unknown,
+ * and either the primary is still running or the target is down.
  */
 export function describeExpectedDataLoss(view: ClusterView, target: ServerView): readonly string[] {
   const received = highestReceivedLsn(target);
   const primary = view.state.primary ?? 'the primary';
   if (received === null || target.asStandby === null) {
     // A former primary cannot start as a standby without a primary, but may be the only server left.
-    if (view.primary?.asPrimary == null) {
+    const mayBeUp = target.report !== null || view.situation.observation.isCutOff === true;
+    if (mayBeUp && view.primary?.asPrimary == null) {
       return [
         `${target.name} is not responding as a standby, so the amount of data loss cannot be estimated.`,
         `Every transaction on ${primary} that ${target.name} has not received will be lost.`,
