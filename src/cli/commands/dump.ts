@@ -33,7 +33,7 @@ export async function run(
   options: DumpOptions,
 ): Promise<ExitCode> {
   const { format, output = '-', transaction = false } = options;
-  // The dump of a whole database commits by itself after its large objects.
+  // pg_dump writes a COMMIT after a database's large objects, which would end the transaction early.
   if (transaction && (format !== 'plain' || (options.table ?? options.schema) === undefined)) {
     throw createCommandError(
       'ChoiceRefused',

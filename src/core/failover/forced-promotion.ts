@@ -22,7 +22,7 @@ const OUTAGE_MS = 30_000;
 export function isOutageUnattended(view: ClusterView): boolean {
   const { situation, nowMs, primary, state } = view;
   const { acceptedAtMs, leadingSinceMs } = situation.observation;
-  // Each new leader measures the outage anew, but Swarm's verdict on the node lasts.
+  // A change of leader resets the outage timer, but not the node's state in Swarm.
   const isLasting = nowMs - (acceptedAtMs ?? leadingSinceMs) > OUTAGE_MS || isPrimaryNodeDown(view);
   if (primary?.report?.problem === null || !isLasting) return false;
   return (
