@@ -17,6 +17,7 @@ import { eventually } from '../support/eventually';
 import { FakeLeader } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
 import { isPrimary } from './support/reports';
+import { WAL_POSITION_MAX_AGE_MS } from '../../src/core/remote/positions';
 
 const PRIMARY: AssignedTask = {
   kind: 'primary',
@@ -97,7 +98,7 @@ describe('an off-site copy', function () {
   };
   /** Waits until the server claims that the store can restore everything committed so far. */
   const restorable = async (clusterUid: string): Promise<void> => {
-    const at = new Date().toISOString();
+    const at = new Date(Date.now() - WAL_POSITION_MAX_AGE_MS).toISOString();
     const lsn = await source.sql('select pg_current_wal_flush_lsn()');
     orders.offSite = { clusterUid, primary: { timeline: 1, lsn, at } };
     await orders.until('pg1', ({ remote }) => remote?.store?.restorableUntil === at);

@@ -74,6 +74,12 @@ const HUNTS: readonly FixedLife[] = [
     '2,18,required,none,none',
     'full.1 commit.1 promote-by-hand.1 commit.2 verify.1',
   ),
+  found(
+    'fast-clock',
+    "the operator's clock is ahead",
+    SINGLE,
+    'commit.1 clock.5845 sample-store.9416',
+  ),
   found('lost-pair-data', 'both servers lose their data', '2,18,required,none,none', 'lose-data.7'),
   found('lost-wal', 'the last commit is only off site', SINGLE, 'commit.1 lose-wal.1'),
   found(

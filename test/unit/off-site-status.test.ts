@@ -19,7 +19,11 @@ import { describeOffSiteProblem } from '../../src/core/major-upgrade/readiness';
 import { formatLsn } from '../../src/core/postgres/lsn';
 import { type Report } from '../../src/core/protocol';
 import { chooseOffSiteUploader, buildUploadContext } from '../../src/core/remote/uploader';
-import { newestRecoverablePosition, addWalPositionSample } from '../../src/core/remote/positions';
+import {
+  newestRecoverablePosition,
+  addWalPositionSample,
+  dateRecoveryPoint,
+} from '../../src/core/remote/positions';
 import { type OffSiteStoreReport, type WalPositionAtTimestamp } from '../../src/core/remote/report';
 import { buildOffSiteStatus, findOffSiteProblem } from '../../src/core/remote/status';
 import { formatOffSiteSummary } from '../../src/core/remote/summary';
@@ -368,6 +372,23 @@ describe('the off-site status', () => {
   it('reports an old recovery point even if no file is waiting', () => {
     const view = viewWith(listed({ restorableUntil: '2026-11-21T11:58:00.000Z' }));
     expect(findOffSiteProblem(view)?.reason).to.equal('FarBehind');
+  });
+
+  it('dates the recovery point by the slower of two clocks', () => {
+    const date = (at: string, now: string): string | null =>
+      dateRecoveryPoint(
+        { timeline: 1, lsn: '0/7', at: `2026-11-21T${at}Z`, receivedAtMs: 1000 },
+        { wallMs: Date.parse(`2026-11-21T${now}Z`), monotonicMs: 11_000 },
+      ).restorableUntil;
+    expect(date('13:00:00', '12:00:15')).to.equal('2026-11-21T12:00:00.000Z');
+    expect(date('12:00:00', '13:00:15')).to.equal('2026-11-21T12:00:00.000Z');
+  });
+
+  it('judges the age of the recovery point without the wall clocks', () => {
+    const judge = (restorableUntil: string, restorableAgeMs: number): string | undefined =>
+      findOffSiteProblem(viewWith(listed({ restorableUntil, restorableAgeMs })))?.reason;
+    expect(judge('2026-11-21T13:00:00.000Z', 120_000)).to.equal('FarBehind');
+    expect(judge('2026-11-21T11:00:00.000Z', 6000)).to.equal(undefined);
   });
 
   it('reports a lost recovery point, and does not release the old key meanwhile', () => {

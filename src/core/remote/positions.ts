@@ -5,7 +5,7 @@
 import { type Lsn } from '../postgres/lsn';
 import { hasReached, positionAt } from '../postgres/position';
 import { isInTimelineHistory, type TimelineHistory } from '../replication/timelines';
-import { type WalPositionAtTimestamp } from './report';
+import { type OffSiteStoreReport, type WalPositionAtTimestamp } from './report';
 
 /**
  * The maximum age of a reported WAL position by the time the operator receives it. The value allows
@@ -14,15 +14,34 @@ import { type WalPositionAtTimestamp } from './report';
 export const WAL_POSITION_MAX_AGE_MS = 5000;
 const MAX_SAMPLES = 256;
 
+export interface ReceivedWalPosition extends WalPositionAtTimestamp {
+  /** When the uploader received the sample, on its monotonic clock. */
+  readonly receivedAtMs: number;
+}
+
+/**
+ * Dates a sample by the operator's clock and by the uploader's, and uses the earlier time. A clock
+ * that is or was ahead would otherwise claim commits that the store does not have.
+ */
+export function dateRecoveryPoint(
+  sample: ReceivedWalPosition | null,
+  now: { readonly wallMs: number; readonly monotonicMs: number },
+): Pick<OffSiteStoreReport, 'restorableUntil' | 'restorableAgeMs'> {
+  if (sample === null) return { restorableUntil: null };
+  const ageMs = Math.round(now.monotonicMs - sample.receivedAtMs) + WAL_POSITION_MAX_AGE_MS;
+  const atMs = Math.min(Date.parse(sample.at), now.wallMs - ageMs);
+  return { restorableUntil: new Date(atMs).toISOString(), restorableAgeMs: ageMs };
+}
+
 /**
  * Appends a sample, and discards some older samples if there are too many. The `keep` sample is
  * never discarded, because the current status is based on it.
  */
-export function addWalPositionSample(
-  samples: readonly WalPositionAtTimestamp[],
-  sample: WalPositionAtTimestamp,
-  keep: WalPositionAtTimestamp | null,
-): readonly WalPositionAtTimestamp[] {
+export function addWalPositionSample<T extends WalPositionAtTimestamp>(
+  samples: readonly T[],
+  sample: T,
+  keep: T | null,
+): readonly T[] {
   const last = samples.at(-1);
   const isIdle = last?.timeline === sample.timeline && last.lsn === sample.lsn;
   const all = [...(isIdle ? samples.slice(0, -1) : samples), sample];
@@ -33,10 +52,10 @@ export function addWalPositionSample(
 /**
  * Returns the newest sample that is on the timeline history `lineage` and is at or before `lsn`.
  */
-export const newestRecoverablePosition = (
-  samples: readonly WalPositionAtTimestamp[],
+export const newestRecoverablePosition = <T extends WalPositionAtTimestamp>(
+  samples: readonly T[],
   { lineage, lsn }: { readonly lineage: TimelineHistory; readonly lsn: Lsn },
-): WalPositionAtTimestamp | null =>
+): T | null =>
   samples.findLast(
     (each) =>
       hasReached(positionAt(lineage, lsn), each, { diverged: false, unknown: false }) &&

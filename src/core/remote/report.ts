@@ -57,6 +57,8 @@ export interface OffSiteStoreReport {
    */
   readonly listingMaxAgeMs: number;
   readonly restorableUntil: string | null;
+  /** The age of `restorableUntil`, measured without a wall clock. Absent before 0.5.0. */
+  readonly restorableAgeMs?: number;
   readonly obstacle: RestoreBlocker | null;
   /**
    * The number of files and backups that can be decrypted only with an old key, or null if that is

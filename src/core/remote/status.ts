@@ -219,7 +219,8 @@ function findStoreProblem(
   if (restorableUntil === null) {
     return unknown('NotVerified', 'the off-site copy has not caught up with the primary yet');
   }
-  const behindMs = Date.parse(view.situation.now) - Date.parse(restorableUntil);
+  const behindMs =
+    store.restorableAgeMs ?? Date.parse(view.situation.now) - Date.parse(restorableUntil);
   if (behindMs < MAX_UPLOAD_LAG_MS) {
     const dump = store.earlier?.backups.find(({ id }) => isDamagedEarlierDump(view.state, id));
     const loss = store.loss ?? (dump && `backup ${dump.id} is damaged`);

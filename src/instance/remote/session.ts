@@ -29,7 +29,12 @@ import {
   OWNER_MARKER_PREFIX,
   WITHOUT_WAL_MARKER_PREFIX,
 } from '../../core/remote/items';
-import { newestRecoverablePosition, addWalPositionSample } from '../../core/remote/positions';
+import {
+  newestRecoverablePosition,
+  addWalPositionSample,
+  dateRecoveryPoint,
+  type ReceivedWalPosition,
+} from '../../core/remote/positions';
 import {
   type DrillCorruptionReport,
   type WalPositionAtTimestamp,
@@ -138,7 +143,7 @@ export class OffSiteSession {
   readonly #archive: WalArchiveReader;
   #facts: OffSiteClusterContext;
   #timeline: number | null = null;
-  #samples: readonly WalPositionAtTimestamp[] = [];
+  #samples: readonly ReceivedWalPosition[] = [];
   #inspected = { listing: null as StoreListingStats | null, damage: NO_RETAINED_DAMAGE };
   #summaries: Pick<OffSiteCatalogue, 'backups' | 'tierBackups'> & { key: string } = {
     key: '',
@@ -209,7 +214,8 @@ export class OffSiteSession {
     this.#facts = facts;
     this.#timeline = facts.end?.timeline ?? this.#timeline;
     if (facts.primary !== null) {
-      this.#samples = addWalPositionSample(this.#samples, facts.primary, this.#covered());
+      const sample = { ...facts.primary, receivedAtMs: facts.receivedAtMs };
+      this.#samples = addWalPositionSample(this.#samples, sample, this.#covered());
     }
   }
 
@@ -291,7 +297,10 @@ export class OffSiteSession {
         listingMaxAgeMs: Math.round(
           this.#intervalMs(listing) + 3 * listing.durationMs + LISTING_GRACE_MS,
         ),
-        restorableUntil: this.#covered()?.at ?? null,
+        ...dateRecoveryPoint(this.#covered(), {
+          wallMs: Date.now(),
+          monotonicMs: performance.now(),
+        }),
         obstacle: this.#obstacle(),
         oldKeyItems: this.#rotation.oldKeyItems,
         countsAllSystems: true,
@@ -445,7 +454,7 @@ export class OffSiteSession {
     return this.#cached.coverage;
   }
 
-  #covered(): WalPositionAtTimestamp | null {
+  #covered(): ReceivedWalPosition | null {
     const coverage = this.#coverage();
     return coverage?.obstacle === null ? newestRecoverablePosition(this.#samples, coverage) : null;
   }

@@ -21,11 +21,12 @@ import { untilClaimed } from '../checks/copies';
 import { isInWindow } from '../checks/offers';
 import { findBackupFolder } from '../checks/retention';
 import { claimsWritable } from '../checks/writable';
-import { WAIT, type Life } from '../life';
+import { Difference, WAIT, type Life } from '../life';
 import { CLUSTER, LIST_BUCKET_EVERY_MS } from '../place/place';
 import { mark, untilEverywhere } from './marks';
 import { ordinarily, type Verb } from './verb';
 import { timelineHistoryFileName } from '../../../src/core/replication/timelines';
+import { restorableUntilMs } from '../checks/off-site-claims';
 
 /** PostgreSQL cannot start without this directory, which never contains anything durable. */
 const NEEDED_DIRECTORY = 'pg_notify';
@@ -323,6 +324,9 @@ async function jumpClock(life: Life, random: Random, server: string | null): Pro
   for (const days of random.shuffled([-size, size])) {
     shift(days);
     await pause(LIST_BUCKET_EVERY_MS * 1.2);
+    if (restorableUntilMs(life) > Date.now()) {
+      throw new Difference('the off-site copy is reported as restorable up to a future time');
+    }
     life.reached.add(days < 0 ? 'a slow clock' : 'a fast clock');
   }
   shift(0);
