@@ -141,7 +141,9 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
     if (isTimelineForkRequested(state.values.assignment)) {
       await fetchPeerTimelineHistories({ archive, log }, signal);
     }
-    const task = state.values.assignment?.task;
+    const { task, term } = state.values.assignment ?? {};
+    // Commits that are lost right after the promotion must be attributed to this term.
+    if (term !== undefined) await noteTerm({ environment, state }, term);
     if (task?.kind === 'primary' && postgres.report.state === 'standby') {
       await reserveTimelines(
         dataDirectory(environment.dataVolume),
@@ -185,10 +187,7 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
     await (isChange ? context.postgres.reconnect() : context.postgres.reload());
     context.postgres.forgetStreamFailures();
   },
-  'note-term': async ({ environment, state }, { term }) => {
-    await recordPrimaryTerm(environment.dataVolume, term);
-    state.set({ markers: await readVolumeMarkers(environment.dataVolume) });
-  },
+  'note-term': async (context, { term }) => await noteTerm(context, term),
   'leave-upstream': detachFromUpstream,
   reconfigure: reconfigurePostgres,
   'ensure-roles': async (context) => {
@@ -301,4 +300,12 @@ async function setSync(
   await postgres.reload();
   await postgres.waitForSetting('synchronous_standby_names', renderSynchronousStandbyNames(sync));
   state.set({ syncApplied: renderSynchronousStandbyNames(sync) });
+}
+
+async function noteTerm(
+  { environment, state }: Pick<ActionContext, 'environment' | 'state'>,
+  term: number,
+): Promise<void> {
+  await recordPrimaryTerm(environment.dataVolume, term);
+  state.set({ markers: await readVolumeMarkers(environment.dataVolume) });
 }

@@ -111,8 +111,11 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
   },
   'start-primary': start,
   'start-standby': startStandby,
-  promote: async ({ model, postgres, state }) => {
-    const task = state.values.assignment?.task;
+  promote: async ({ model, postgres, state, volume }) => {
+    const { task, term = null } = state.values.assignment ?? {};
+    const { losslessTerm: _, ...marks } = volume.markers;
+    volume.markers = marks;
+    mark(volume, state, { primaryTerm: term });
     model.highestArchivedTimeline =
       task?.kind === 'primary' ? Math.max(task.forkAbove ?? 0, task.reservedTimeline ?? 0) : 0;
     await postgres.promote();
