@@ -302,6 +302,8 @@ export interface PendingPromotion {
   readonly term: number;
   /** The end of the chosen server's WAL. */
   readonly start: WalPosition;
+  /** The end of the acknowledged commits, if it is known to lie before `start`. */
+  readonly acknowledged?: WalPosition;
   /** The highest timeline ID that an earlier primary may have used. */
   readonly reservedTimeline: number;
   /** The replaced primary, if it may take over again. */

@@ -18,6 +18,10 @@ describe('clusters whose faults stay in place', () => {
     [500147, 'promote a requested server that only another operator can hear'],
     [500451, 'name the forced promotion while the leader keeps changing'],
     [500770, 'predict no failover that depends on operators without an overlay network'],
+    [501195, 'fall back to the synchronous standby if a more advanced server cannot start'],
+    [501662, 'name every flag that the forced promotion needs'],
+    [501723, 'count a synchronous standby that has not reached the new timeline'],
+    [501775, 'count a former primary that has not reached the new timeline'],
   ] as const) {
     it(title, async () => {
       const { violation } = await FAMILIES.lasting(seed, { servers: null, trace: null });

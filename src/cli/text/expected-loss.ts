@@ -1,7 +1,7 @@
 /**
  * Describes how much data a promotion could lose, so that the user can decide whether to proceed.
  */
-import { highestReceivedLsn } from '../../core/failover/candidates';
+import { highestReceivedLsn } from '../../core/failover/candidate-wal';
 import { lastKnownPrimaryPosition } from '../../core/failover/primary-position';
 import { bytesBehind, type Position, positionAt } from '../../core/postgres/position';
 import { type ServerView, type ClusterView } from '../../core/situation';

@@ -38,7 +38,7 @@ function writeObstacle(
   if (getRuleFailure('Synchronous')?.reason === 'SyncStandbyMissing') {
     return createFailedResult(
       'WritesBlocked',
-      `commits on ${name} are waiting for a synchronous standby`,
+      `commits on ${name} are waiting for a synchronous standby. If none can be recovered, set replication.synchronous.durability to preferred, and run pgswarm apply`,
     );
   }
   if (report?.dataVolume?.stage === 'full') {

@@ -2,25 +2,13 @@
  * Determines which servers may be promoted if the primary fails, and why the others may not.
  * Failover, `pgswarm why` and the status all use this module.
  */
-import { isBeforeCutover } from '../import/task';
 import { type Lsn } from '../postgres/lsn';
-import {
-  along,
-  bytesBehind,
-  byTimelineThenLsn,
-  hasReached,
-  type Position,
-  positionAt,
-  spanOf,
-} from '../postgres/position';
+import { byTimelineThenLsn, spanOf } from '../postgres/position';
 import {
   hasDelayedReplay,
   delayedStandbyPromotionHint,
   describeDelayedStandbyRestriction,
 } from '../replication/delayed';
-import { type ControlData } from '../protocol';
-import { type WalPosition } from '../replication/types';
-import { formatSize } from '../spec/quantities';
 import { findDataVolumeProblem } from '../servers/volume';
 import { describeUnresponsiveServer } from '../servers/unresponsive';
 import {
@@ -30,32 +18,22 @@ import {
 } from '../shared-storage/shared-storage';
 import { type ServerView, type ClusterView } from '../situation';
 import { type ClusterState } from '../state';
-import { isPossiblyBehindSubscribers, countMissingFailoverSlots } from '../replication/subscribers';
-import { checkFailoverQuorum, getCommitHolders } from '../replication/sync';
+import { countMissingFailoverSlots } from '../replication/subscribers';
+import { getCommitHolders } from '../replication/sync';
 import { findLostConfirmation } from '../replication/confirmed';
 import { areEnoughPeersReporting } from './fencing-quorum';
-import {
-  findPendingPromotion,
-  findTermStart,
-  findStoppedCandidateEnd,
-  hasAnsweredRollCall,
-  isUnpromoted,
-} from './pending-promotion';
-import {
-  getConfirmedLsns,
-  lastKnownPrimaryLsn,
-  lastKnownPrimaryPosition,
-} from './primary-position';
+import { findTermStart, findStoppedCandidateEnd } from './pending-promotion';
+import { getConfirmedLsns, lastKnownPrimaryLsn } from './primary-position';
 import { failoverPriority } from './priority';
 import { describeDiskFault } from '../servers/disk-health';
 import { hasSupersededData } from '../major-upgrade/superseded-data';
 import { byIntegrity } from '../activity/corruption';
-
-export interface FailoverCandidate {
-  readonly server: ServerView;
-  readonly receivedLsn: Lsn;
-  readonly priority: number;
-}
+import {
+  checkDataLoss,
+  highestReceivedLsn,
+  positionOf,
+  type FailoverCandidate,
+} from './candidate-wal';
 
 export interface CandidateRejection {
   readonly server: string;
@@ -70,6 +48,8 @@ export interface CandidateEvaluation {
   readonly rejected: readonly CandidateRejection[];
   /** The highest LSN that the old primary is known to have written; null if none was reported. */
   readonly knownLsn: Lsn | null;
+  /** The final positions of all servers that have answered, including the rejected ones. */
+  readonly answers: readonly FailoverCandidate[];
 }
 
 const POSITION_UNKNOWN =
@@ -86,7 +66,9 @@ export function evaluateFailoverCandidates(view: ClusterView): CandidateEvaluati
     const { name } = server;
     if (name === view.state.primary) continue;
     const answer = readAnswer(server, view);
-    const restriction = findRestriction(server, view);
+    const restriction =
+      findRestriction(server, view) ??
+      ('because' in answer ? null : checkTimeline(server, view.state));
     if (restriction !== null) rejected.push({ server: name, ...restriction });
     else if ('because' in answer) rejected.push({ server: name, ...answer });
     else standbys.push(answer);
@@ -95,13 +77,14 @@ export function evaluateFailoverCandidates(view: ClusterView): CandidateEvaluati
       witnesses.push(answer);
     }
   }
+  const answers = [...standbys, ...witnesses];
   const eligible: FailoverCandidate[] = [];
   for (const candidate of standbys.toSorted(byRank(view))) {
-    const because = checkDataLoss(candidate, [...standbys, ...witnesses], view);
+    const because = checkDataLoss(candidate, answers, view);
     if (because === null) eligible.push(candidate);
     else rejected.push({ server: candidate.server.name, because, isTransient: false });
   }
-  return { eligible, rejected, knownLsn };
+  return { eligible, rejected, knownLsn, answers };
 }
 
 const isWitness = ({ name, spec }: ServerView, { state }: ClusterView): boolean =>
@@ -150,16 +133,12 @@ function evaluateOnSharedStorage(view: ClusterView, knownLsn: Lsn | null): Candi
   }
   const rankOf = ({ server, priority }: FailoverCandidate): number =>
     server.name === sharedDataOwner(view.state) ? Infinity : priority;
-  return { eligible: fit.toSorted((a, b) => rankOf(b) - rankOf(a)), rejected, knownLsn };
-}
-
-/** A candidate on shared storage has no WAL of its own, and therefore no timeline. */
-export function positionOf({
-  server: { asStandby, report },
-  receivedLsn,
-}: FailoverCandidate): WalPosition {
-  const control = report?.postgres.state === 'stopped' ? report.postgres.control : null;
-  return { timeline: (asStandby ?? control)?.timeline ?? 0, lsn: receivedLsn };
+  return {
+    eligible: fit.toSorted((a, b) => rankOf(b) - rankOf(a)),
+    rejected,
+    knownLsn,
+    answers: fit,
+  };
 }
 
 /** Replay backlogs are compared in these units, so that a momentary lag does not affect the rank. */
@@ -187,45 +166,6 @@ const byRank =
     Number(a.server.isRemoved) - Number(b.server.isRemoved) ||
     replayBacklog(a) - replayBacklog(b) ||
     a.server.name.localeCompare(b.server.name);
-
-/**
- * Whether the candidate has all WAL that a stopped primary is known to have. Returns `unknown`
- * if their timelines differ, because either can extend beyond the point where they forked.
- */
-export const hasReceivedAllWal = (
-  candidate: FailoverCandidate,
-  control: ControlData,
-  unknown: boolean,
-): boolean =>
-  hasReached(
-    { timeline: positionOf(candidate).timeline || control.timeline, lsn: candidate.receivedLsn },
-    positionAt(control, control.endLsn),
-    { diverged: false, unknown },
-  );
-
-/**
- * Whether the old primary reported a clean shutdown during the current role change, and the
- * candidate has all of its WAL. A server that stopped before it was promoted has added no WAL.
- */
-export function hasReceivedCleanShutdown(candidate: FailoverCandidate, view: ClusterView): boolean {
-  const report = view.primary?.report;
-  if (report?.postgres.state !== 'stopped' || report.restored !== null) return false;
-  if (!hasAnsweredRollCall(view)) return false;
-  if (isUnpromoted(view)) return hasStartOfTerm(candidate, view.state);
-  const { control } = report.postgres;
-  return control?.clusterState === 'shut down' && hasReceivedAllWal(candidate, control, false);
-}
-
-/**
- * The highest LSN that a running standby has received; null until the standby has read all of its
- * local WAL. A delayed standby may never finish reading its WAL, so its replay LSN is used instead.
- */
-export function highestReceivedLsn({ asStandby, spec }: ServerView): Lsn | null {
-  if (asStandby === null) return null;
-  const { receivedLsn, replayedLsn } = asStandby;
-  const isKnown = receivedLsn !== null || hasDelayedReplay(spec);
-  return isKnown ? along(asStandby).furthest(replayedLsn, receivedLsn) : null;
-}
 
 /**
  * Whether the standby is still streaming from the old primary. If so, it may receive and
@@ -347,10 +287,7 @@ function checkStandbyData(
     );
   }
   if (state.request?.acceptsLoss === true) return null;
-  // A restarted standby may still reach the primary's timeline by replaying its local WAL.
-  const isFinal = asStandby.receivedLsn !== null;
-  const because =
-    checkStrayWal(report?.strayLsn) ?? (isFinal ? checkTimeline(asStandby.timeline, state) : null);
+  const because = checkStrayWal(report?.strayLsn);
   return because === null ? null : persistentBlocker(because);
 }
 
@@ -381,107 +318,13 @@ const checkStrayWal = (strayLsn: Lsn | undefined): string | null =>
     ? null
     : `the standby replayed WAL that its primary never wrote, starting at ${strayLsn}`;
 
-const checkTimeline = (own: number, state: ClusterState): string | null =>
-  own >= (state.timeline ?? Infinity) || own === findTermStart(state)?.start.timeline
+function checkTimeline({ asStandby }: ServerView, state: ClusterState): PromotionBlocker | null {
+  // A restarted standby may still reach the primary's timeline by replaying its local WAL.
+  if (asStandby?.receivedLsn == null || state.request?.acceptsLoss === true) return null;
+  const own = asStandby.timeline;
+  return own >= (state.timeline ?? Infinity) || own === findTermStart(state)?.start.timeline
     ? null
-    : `the standby is on timeline ${own}, but the primary's timeline is ${state.timeline ?? 'unknown'}`;
-
-const BEFORE_CUTOVER =
-  "the standby has not received the import's cutover, so it lacks the source's last rows and its sequence values";
-
-const BEHIND_SUBSCRIBERS =
-  'the standby stopped streaming before the failover, so logical subscribers may be ahead of it and would miss changes if it were promoted';
-
-/** Why promoting this candidate could lose more data than is allowed; null if it is acceptable. */
-function checkDataLoss(
-  candidate: FailoverCandidate,
-  standbys: readonly FailoverCandidate[],
-  view: ClusterView,
-): string | null {
-  const { server } = candidate;
-  const position = positionOf(candidate);
-  const { sync, request } = view.state;
-  if (request?.acceptsLoss === true) {
-    return request.to === server.name
-      ? null
-      : `a user requested the promotion of ${request.to} instead`;
-  }
-  if (isBeforeCutover(view.state, position)) return BEFORE_CUTOVER;
-  if (hasReceivedCleanShutdown(candidate, view)) return null;
-  const holders = getCommitHolders(sync);
-  if (
-    !hasStartOfTerm(candidate, view.state) &&
-    (holders !== null || !mayLagBehindStart(candidate, view.state))
-  ) {
-    return 'the server lacks WAL that the new primary had when it was chosen';
-  }
-  if (isUnpromoted(view) && view.state.change?.phase === 'promoting') return null;
-  // Replication counts as asynchronous until a higher durability has taken effect.
-  const isAsynchronous = sync.wanted === null || view.spec.replication.synchronous === null;
-  if (isAsynchronous && holders === null) {
-    return isPossiblyBehindSubscribers(view, server.name)
-      ? BEHIND_SUBSCRIBERS
-      : checkLag(position, lastKnownPrimaryPosition(view), view.spec.failover.lagBytesMax);
-  }
-  const quorum = checkFailoverQuorum(
-    holders,
-    standbys.map((other) => other.server.name),
-  );
-  return quorum.isMet ? checkMostAdvanced(candidate, standbys, view.state) : quorum.missing;
-}
-
-/** Whether the candidate has the WAL with which an unfinished promotion began. */
-function hasStartOfTerm(candidate: FailoverCandidate, state: ClusterState): boolean {
-  const pending = findTermStart(state);
-  const position = positionOf(candidate);
-  return (
-    pending === null ||
-    position.timeline > pending.reservedTimeline ||
-    hasReached(position, pending.start, { diverged: false, unknown: false })
-  );
-}
-
-/** A standby on the same timeline is subject to `failover.maxLag` instead. */
-const mayLagBehindStart = ({ server }: FailoverCandidate, state: ClusterState): boolean =>
-  server.asStandby?.timeline === findPendingPromotion(state)?.start.timeline;
-
-/**
- * A standby on another timeline matters only if it may have acknowledged commits that the candidate
- * lacks. If a primary fails right after its promotion, only some of its synchronous standbys have
- * followed it. The others do not block those, unless they have a higher LSN.
- */
-function checkMostAdvanced(
-  candidate: FailoverCandidate,
-  standbys: readonly FailoverCandidate[],
-  { sync }: ClusterState,
-): string | null {
-  const position = positionOf(candidate);
-  const names = getCommitHolders(sync)?.names ?? [];
-  let behind = 0;
-  for (const other of standbys) {
-    const { name } = other.server;
-    const reported = positionOf(other);
-    const isEarlier =
-      names.includes(candidate.server.name) && reported.timeline < position.timeline;
-    const bytes = bytesBehind(position, isEarlier ? positionAt(position, reported.lsn) : reported, {
-      diverged: null,
-      unknown: null,
-    });
-    if (bytes !== null) behind = Math.max(behind, bytes);
-    else if (names.includes(name)) {
-      return `the standby is on a different timeline than the synchronous standby ${name} and may be missing commits`;
-    }
-  }
-  if (behind === 0) return null;
-  return `the standby is ${formatSize(behind)} behind the most advanced standby and may be missing commits`;
-}
-
-function checkLag(position: Position, known: Position | null, bytesMax: number): string | null {
-  if (known === null) return "the primary's last WAL position is unknown";
-  const behind = bytesBehind(position, known, { diverged: null, unknown: null });
-  if (behind === null) {
-    return `the standby is on timeline ${position.timeline}, so its lag behind timeline ${known.timeline} is unknown`;
-  }
-  if (behind <= bytesMax) return null;
-  return `the standby is ${formatSize(behind)} behind the primary, which exceeds failover.maxLag (${formatSize(bytesMax)})`;
+    : persistentBlocker(
+        `the standby is on timeline ${own}, but the primary's timeline is ${state.timeline ?? 'unknown'}`,
+      );
 }

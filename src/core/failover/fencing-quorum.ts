@@ -47,13 +47,6 @@ export const isFencingQuorumReachable = (view: ClusterView): boolean =>
 export const areEnoughPeersReporting = (view: ClusterView): boolean =>
   countFencingQuorum(view, ({ report }) => report !== null).isMet;
 
-/**
- * Explains that failover is blocked because peers may have extended the primary's lease. `missing`
- * names the peers that must respond.
- */
-export const describeSplitBrainRisk = ({ state, spec }: ClusterView, missing: string): string =>
-  `${state.primary ?? ''} may still be accepting writes because standbys can extend its lease, so failover requires a response from ${missing}. If you are sure that ${state.primary ?? ''} is down, run: pgswarm promote ${spec.cluster} SERVER --primary-is-dead`;
-
 function countFencingQuorum(
   view: ClusterView,
   counts: (server: ServerView) => boolean,

@@ -5,6 +5,7 @@ import {
   detectPrimaryFailure,
   isPrimaryNodeDown,
 } from './primary-failure';
+import { evaluateFailoverCandidates } from './candidates';
 
 /** Returns a sentence to append to a message, or an empty string if there is no other server. */
 export function describeForcedPromotion({ spec, state, primary, servers }: ClusterView): string {
@@ -15,6 +16,39 @@ export function describeForcedPromotion({ spec, state, primary, servers }: Clust
     ? `. If ${name} does not return, make sure that it is down, then run: ${command} --primary-is-dead`
     : `. If ${name} does not recover, run: ${command}`;
 }
+
+/** Includes `--accept-data-loss` only if no server could be promoted without it. */
+function formatDeadPrimaryCommand(view: ClusterView): string {
+  const { spec, state, servers, situation } = view;
+  const isSufficient = servers.some(({ name }) => {
+    const request = {
+      to: name,
+      at: situation.now,
+      by: '',
+      acceptsLoss: false,
+      primaryIsDead: true,
+    };
+    const { eligible, rejected } = evaluateFailoverCandidates({
+      ...view,
+      state: { ...state, request },
+    });
+    return eligible.length > 0 || rejected.some(({ isTransient }) => isTransient);
+  });
+  return `pgswarm promote ${spec.cluster} SERVER --primary-is-dead${isSufficient ? '' : ' --accept-data-loss'}`;
+}
+
+/**
+ * Explains that failover is blocked because peers may have extended the primary's lease. `missing`
+ * names the peers that must respond.
+ */
+export const describeSplitBrainRisk = (view: ClusterView, missing: string): string =>
+  `${view.state.primary ?? ''} may still be accepting writes because standbys can extend its lease, so failover requires a response from ${missing}. If you are sure that ${view.state.primary ?? ''} is down, run: ${formatDeadPrimaryCommand(view)}`;
+
+/**
+ * Explains that failover is blocked because the unreachable primary may be renewing its own lease.
+ */
+export const describeSelfRenewalRisk = (view: ClusterView): string =>
+  `${view.state.primary ?? ''} may still be accepting writes, because it was allowed to renew its own lease on a Swarm with two managers. If it does not return, make sure that it is down, then run: ${formatDeadPrimaryCommand(view)}`;
 
 const OUTAGE_MS = 30_000;
 

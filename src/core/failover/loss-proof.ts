@@ -8,7 +8,7 @@ import { sharedDataOwner, usesSharedStorage } from '../shared-storage/shared-sto
 import { type ClusterView } from '../situation';
 import { allowsUnflushedCommits, listAsyncCommitSessions } from '../spec/unprotected-commits';
 import { type DataLoss } from '../state';
-import { hasReceivedCleanShutdown, type FailoverCandidate } from './candidates';
+import { hasReceivedCleanShutdown, type FailoverCandidate } from './candidate-wal';
 
 export type LosslessFailoverProof = 'clean-shutdown' | 'shared-storage' | 'synchronous';
 

@@ -50,6 +50,14 @@ export function buildPendingPromotion(
   };
 }
 
+export const withAcknowledgedEnd = (
+  state: ClusterState,
+  acknowledged: WalPosition | undefined,
+): ClusterState =>
+  state.promotion === undefined || acknowledged === undefined
+    ? state
+    : { ...state, promotion: { ...state.promotion, acknowledged } };
+
 /** PostgreSQL removes `standby.signal` before it writes a history file or accepts a write. */
 export const isUnpromoted = ({ state, primary }: ClusterView): boolean =>
   findPendingPromotion(state) !== null &&

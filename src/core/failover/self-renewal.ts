@@ -81,9 +81,3 @@ export function hasEndedSelfRenewal({ state: { change, term }, primary }: Cluste
   // match after that point.
   return obeys?.term === term && (obeys.rollCall === change.id || change.harmless !== null);
 }
-
-/**
- * Explains that failover is blocked because the unreachable primary may be renewing its own lease.
- */
-export const describeSelfRenewalRisk = ({ state, spec }: ClusterView): string =>
-  `${state.primary ?? ''} may still be accepting writes, because it was allowed to renew its own lease on a Swarm with two managers. If it does not return, make sure that it is down, then run: pgswarm promote ${spec.cluster} SERVER --primary-is-dead`;

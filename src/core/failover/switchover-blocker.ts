@@ -1,6 +1,6 @@
 /** The preconditions of a switchover. */
 import { evaluateFailoverCandidates } from './candidates';
-import { describeSplitBrainRisk } from './fencing-quorum';
+import { describeSplitBrainRisk } from './forced-promotion';
 import {
   delayedStandbyPromotionHint,
   describeDelayedStandbyRestriction,

@@ -2,7 +2,7 @@
  * Rules that establish the first primary. `initdb` runs on one server, and only after every volume
  * has been reported empty, because an uninspected volume may hold the only copy of the data.
  */
-import { highestReceivedLsn } from '../failover/candidates';
+import { highestReceivedLsn } from '../failover/candidate-wal';
 import { initialLeaseContract } from '../failover/contract';
 import { PROTOCOL_0_2_0, type Report, type VolumeTag } from '../protocol';
 import { describeAbandonedLocation } from '../recovery/identity';

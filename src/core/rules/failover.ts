@@ -7,16 +7,20 @@
  *       └─→ aborted: the old primary has returned and keeps its role
  */
 import { describeCorruption } from '../activity/corruption';
+import { evaluateFailoverCandidates, type CandidateEvaluation } from '../failover/candidates';
 import {
-  evaluateFailoverCandidates,
+  findAcknowledgedEnd,
   hasReceivedAllWal,
-  type FailoverCandidate,
-  type CandidateEvaluation,
   positionOf,
-} from '../failover/candidates';
-import { describeSplitBrainRisk, getElectionFencingQuorum } from '../failover/fencing-quorum';
+  type FailoverCandidate,
+} from '../failover/candidate-wal';
+import { getElectionFencingQuorum } from '../failover/fencing-quorum';
 import { isExitReportSufficient } from '../failover/exit-report';
-import { describeForcedPromotion } from '../failover/forced-promotion';
+import {
+  describeForcedPromotion,
+  describeSelfRenewalRisk,
+  describeSplitBrainRisk,
+} from '../failover/forced-promotion';
 import { type ControlData } from '../protocol';
 import { formatMissingSlotsWarning } from '../replication/subscribers';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
@@ -43,7 +47,7 @@ import { SLOW_CANDIDATE_TIMEOUT_MS } from '../failover/timing';
 import { recordDataLossAssessment } from '../transitions/losses';
 import { proveLosslessPromotion, type LosslessFailoverProof } from '../failover/loss-proof';
 import { findSubscriptionsAtRisk } from '../replication/lost-changes';
-import { describeSelfRenewalRisk } from '../failover/self-renewal';
+import { withAcknowledgedEnd } from '../failover/pending-promotion';
 
 /**
  * Returns the reason why the old primary can no longer acknowledge commits, or null if it may still
@@ -263,10 +267,14 @@ export const failoverRules: readonly Rule[] = [
         name,
         positionOf(candidate),
       );
+      const acknowledged =
+        proof === 'synchronous'
+          ? findAcknowledgedEnd(candidate, evaluation.answers, view.state)
+          : undefined;
       const subscriptions = findSubscriptionsAtRisk({ ...view, state: named }, view.state.term, [
         view.primary,
       ]);
-      const next = recordDataLossAssessment(named, {
+      const next = recordDataLossAssessment(withAcknowledgedEnd(named, acknowledged), {
         proof,
         subscriptions,
         at: view.situation.now,

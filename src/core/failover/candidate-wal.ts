@@ -1,0 +1,206 @@
+/** Determines whether a failover candidate has enough WAL to be promoted. */
+import { isBeforeCutover } from '../import/task';
+import { type Lsn } from '../postgres/lsn';
+import {
+  along,
+  bytesBehind,
+  byTimelineThenLsn,
+  hasReached,
+  type Position,
+  positionAt,
+} from '../postgres/position';
+import { hasDelayedReplay } from '../replication/delayed';
+import { type ControlData } from '../protocol';
+import { type WalPosition } from '../replication/types';
+import { formatSize } from '../spec/quantities';
+import { type ServerView, type ClusterView } from '../situation';
+import { type ClusterState } from '../state';
+import { isPossiblyBehindSubscribers } from '../replication/subscribers';
+import { checkFailoverQuorum, getCommitHolders } from '../replication/sync';
+import {
+  findPendingPromotion,
+  findTermStart,
+  hasAnsweredRollCall,
+  isUnpromoted,
+} from './pending-promotion';
+import { lastKnownPrimaryPosition } from './primary-position';
+
+export interface FailoverCandidate {
+  readonly server: ServerView;
+  readonly receivedLsn: Lsn;
+  readonly priority: number;
+}
+
+/** A candidate on shared storage has no WAL of its own, and therefore no timeline. */
+export function positionOf({
+  server: { asStandby, report },
+  receivedLsn,
+}: FailoverCandidate): WalPosition {
+  const control = report?.postgres.state === 'stopped' ? report.postgres.control : null;
+  return { timeline: (asStandby ?? control)?.timeline ?? 0, lsn: receivedLsn };
+}
+
+/**
+ * Whether the candidate has all WAL that a stopped primary is known to have. Returns `unknown`
+ * if their timelines differ, because either can extend beyond the point where they forked.
+ */
+export const hasReceivedAllWal = (
+  candidate: FailoverCandidate,
+  control: ControlData,
+  unknown: boolean,
+): boolean =>
+  hasReached(
+    { timeline: positionOf(candidate).timeline || control.timeline, lsn: candidate.receivedLsn },
+    positionAt(control, control.endLsn),
+    { diverged: false, unknown },
+  );
+
+/**
+ * Whether the old primary reported a clean shutdown during the current role change, and the
+ * candidate has all of its WAL. A server that stopped before it was promoted has added no WAL.
+ */
+export function hasReceivedCleanShutdown(candidate: FailoverCandidate, view: ClusterView): boolean {
+  const report = view.primary?.report;
+  if (report?.postgres.state !== 'stopped' || report.restored !== null) return false;
+  if (!hasAnsweredRollCall(view)) return false;
+  if (isUnpromoted(view)) return hasStartOfTerm(candidate, view.state);
+  const { control } = report.postgres;
+  return control?.clusterState === 'shut down' && hasReceivedAllWal(candidate, control, false);
+}
+
+/**
+ * The highest LSN that a running standby has received; null until the standby has read all of its
+ * local WAL. A delayed standby may never finish reading its WAL, so its replay LSN is used instead.
+ */
+export function highestReceivedLsn({ asStandby, spec }: ServerView): Lsn | null {
+  if (asStandby === null) return null;
+  const { receivedLsn, replayedLsn } = asStandby;
+  const isKnown = receivedLsn !== null || hasDelayedReplay(spec);
+  return isKnown ? along(asStandby).furthest(replayedLsn, receivedLsn) : null;
+}
+
+const BEFORE_CUTOVER =
+  "the standby has not received the import's cutover, so it lacks the source's last rows and its sequence values";
+
+const BEHIND_SUBSCRIBERS =
+  'the standby stopped streaming before the failover, so logical subscribers may be ahead of it and would miss changes if it were promoted';
+
+/** Why promoting this candidate could lose more data than is allowed; null if it is acceptable. */
+export function checkDataLoss(
+  candidate: FailoverCandidate,
+  standbys: readonly FailoverCandidate[],
+  view: ClusterView,
+): string | null {
+  const { server } = candidate;
+  const position = positionOf(candidate);
+  const { sync, request } = view.state;
+  if (request?.acceptsLoss === true) {
+    return request.to === server.name
+      ? null
+      : `a user requested the promotion of ${request.to} instead`;
+  }
+  if (isBeforeCutover(view.state, position)) return BEFORE_CUTOVER;
+  if (hasReceivedCleanShutdown(candidate, view)) return null;
+  const holders = getCommitHolders(sync);
+  if (
+    !hasStartOfTerm(candidate, view.state) &&
+    (holders !== null || !mayLagBehindStart(candidate, view.state))
+  ) {
+    return 'the server lacks WAL that the new primary had when it was chosen';
+  }
+  if (isUnpromoted(view) && view.state.change?.phase === 'promoting') return null;
+  // Replication counts as asynchronous until a higher durability has taken effect.
+  const isAsynchronous = sync.wanted === null || view.spec.replication.synchronous === null;
+  if (isAsynchronous && holders === null) {
+    return isPossiblyBehindSubscribers(view, server.name)
+      ? BEHIND_SUBSCRIBERS
+      : checkLag(position, lastKnownPrimaryPosition(view), view.spec.failover.lagBytesMax);
+  }
+  const quorum = checkFailoverQuorum(
+    holders,
+    standbys.map((other) => other.server.name),
+  );
+  return quorum.isMet ? checkMostAdvanced(candidate, standbys, view.state) : quorum.missing;
+}
+
+/** Whether the candidate has the commits with which an unfinished promotion began. */
+function hasStartOfTerm(candidate: FailoverCandidate, state: ClusterState): boolean {
+  const pending = findTermStart(state);
+  const position = positionOf(candidate);
+  return (
+    pending === null ||
+    position.timeline > pending.reservedTimeline ||
+    hasReached(position, pending.acknowledged ?? pending.start, { diverged: false, unknown: false })
+  );
+}
+
+/** A standby on the same timeline is subject to `failover.maxLag` instead. */
+const mayLagBehindStart = ({ server }: FailoverCandidate, state: ClusterState): boolean =>
+  server.asStandby?.timeline === findPendingPromotion(state)?.start.timeline;
+
+/**
+ * A standby on another timeline matters only if it may have acknowledged commits that the candidate
+ * lacks. If a primary fails right after its promotion, only some of its synchronous standbys have
+ * followed it. The others do not block those, unless they have a higher LSN.
+ */
+function checkMostAdvanced(
+  candidate: FailoverCandidate,
+  standbys: readonly FailoverCandidate[],
+  { sync }: ClusterState,
+): string | null {
+  const position = positionOf(candidate);
+  const names = getCommitHolders(sync)?.names ?? [];
+  let behind = 0;
+  for (const other of standbys) {
+    const { name } = other.server;
+    const reported = positionOf(other);
+    const isEarlier =
+      names.includes(candidate.server.name) && reported.timeline < position.timeline;
+    const bytes = bytesBehind(position, isEarlier ? positionAt(position, reported.lsn) : reported, {
+      diverged: null,
+      unknown: null,
+    });
+    if (bytes !== null) behind = Math.max(behind, bytes);
+    else if (names.includes(name)) {
+      return `the standby is on a different timeline than the synchronous standby ${name} and may be missing commits`;
+    }
+  }
+  if (behind === 0) return null;
+  return `the standby is ${formatSize(behind)} behind the most advanced standby and may be missing commits`;
+}
+
+function checkLag(position: Position, known: Position | null, bytesMax: number): string | null {
+  if (known === null) return "the primary's last WAL position is unknown";
+  const behind = bytesBehind(position, known, { diverged: null, unknown: null });
+  if (behind === null) {
+    return `the standby is on timeline ${position.timeline}, so its lag behind timeline ${known.timeline} is unknown`;
+  }
+  if (behind <= bytesMax) return null;
+  return `the standby is ${formatSize(behind)} behind the primary, which exceeds failover.maxLag (${formatSize(bytesMax)})`;
+}
+
+/**
+ * The position before which all acknowledged commits lie, if the chosen server has more WAL than the
+ * synchronous standbys. One of those can then still replace it if it fails to start.
+ */
+export function findAcknowledgedEnd(
+  chosen: FailoverCandidate,
+  answers: readonly FailoverCandidate[],
+  state: ClusterState,
+): WalPosition | undefined {
+  const { guaranteed } = state.sync;
+  if (guaranteed === null || findTermStart(state) !== null) return undefined;
+  const holders = answers.filter(
+    (each) => each !== chosen && guaranteed.names.includes(each.server.name),
+  );
+  const positions = holders.map(positionOf).toSorted(byTimelineThenLsn);
+  const isProven =
+    checkFailoverQuorum(
+      guaranteed,
+      holders.map(({ server }) => server.name),
+    ).isMet && positions.every(({ timeline }) => timeline === positionOf(chosen).timeline);
+  const end = positions.at(-1);
+  return isProven && end !== undefined && byTimelineThenLsn(end, positionOf(chosen)) < 0
+    ? end
+    : undefined;
+}
