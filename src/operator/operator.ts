@@ -105,6 +105,13 @@ export class Operator {
       this.#handoverAttempts,
       this.#ports.clock.monotonicMs(),
     );
+    // An operator that has just resigned in vain must now lead for long enough to fail over.
+    if (
+      this.#resignations !== null &&
+      !isLeadershipTransferDue(this.#resignations, this.#effectiveAtMs)
+    ) {
+      this.#resignations = { ...this.#resignations, lastMs: this.#effectiveAtMs };
+    }
     this.#storedClusters = null;
     await this.#list();
   }

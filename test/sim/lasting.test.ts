@@ -22,6 +22,8 @@ describe('clusters whose faults stay in place', () => {
     [501662, 'name every flag that the forced promotion needs'],
     [501723, 'count a synchronous standby that has not reached the new timeline'],
     [501775, 'count a former primary that has not reached the new timeline'],
+    [510209, 'move the leadership away from an isolated primary that cannot start'],
+    [510221, 'ignore the abandoned WAL of a former primary'],
   ] as const) {
     it(title, async () => {
       const { violation } = await FAMILIES.lasting(seed, { servers: null, trace: null });

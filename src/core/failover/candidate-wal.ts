@@ -141,21 +141,27 @@ const mayLagBehindStart = ({ server }: FailoverCandidate, state: ClusterState): 
 /**
  * A standby on another timeline matters only if it may have acknowledged commits that the candidate
  * lacks. If a primary fails right after its promotion, only some of its synchronous standbys have
- * followed it. The others do not block those, unless they have a higher LSN.
+ * followed it. The others do not block those, unless they have a higher LSN: a running standby
+ * receives WAL of a new timeline before it reports that timeline.
  */
 function checkMostAdvanced(
   candidate: FailoverCandidate,
   standbys: readonly FailoverCandidate[],
-  { sync }: ClusterState,
+  state: ClusterState,
 ): string | null {
   const position = positionOf(candidate);
-  const names = getCommitHolders(sync)?.names ?? [];
+  const names = getCommitHolders(state.sync)?.names ?? [];
+  const hasFollowed =
+    position.timeline > (findTermStart(state)?.reservedTimeline ?? Infinity) ||
+    position.timeline === state.timeline;
   let behind = 0;
   for (const other of standbys) {
     const { name } = other.server;
     const reported = positionOf(other);
     const isEarlier =
       names.includes(candidate.server.name) && reported.timeline < position.timeline;
+    if (isEarlier && hasFollowed && (!names.includes(name) || other.server.asStandby === null))
+      continue;
     const bytes = bytesBehind(position, isEarlier ? positionAt(position, reported.lsn) : reported, {
       diverged: null,
       unknown: null,

@@ -68,14 +68,26 @@ export function findNextOperator({ self, links }: OverlayView): string | undefin
 /** The time in which the servers find a new leader, even if they first try an unreachable operator. */
 const CONTACT_TIMEOUT_MS = 8_000;
 
+/** The time that a failing primary is given to start under the only leader that can grant its lease. */
+const START_TIMEOUT_MS = 20_000;
+
+/** Whether the primary reports but cannot run, and a user or an automatic failover would replace it. */
+function needsReplacement({ primary, state, spec, situation, nowMs }: ClusterView): boolean {
+  if (primary?.report?.problem == null || primary.asPrimary !== null) return false;
+  if (state.request !== null) return true;
+  const { acceptedAtMs, leadingSinceMs } = situation.observation;
+  return (
+    spec.failover.mode === 'automatic' &&
+    primary.report.postgres.state === 'stopped' &&
+    nowMs - (acceptedAtMs ?? leadingSinceMs) >= START_TIMEOUT_MS
+  );
+}
+
 /** Whether the leader can neither renew the primary's lease nor replace the primary. */
 export function isOutOfTouch(view: ClusterView): boolean {
   const { primary, servers, state, nowMs, situation } = view;
   if (nowMs - situation.observation.leadingSinceMs < CONTACT_TIMEOUT_MS) return false;
-  // A user may want to replace a primary that reports but cannot run.
-  const isUnwanted =
-    state.request !== null && primary?.report?.problem != null && primary.asPrimary === null;
-  if (primary?.report !== null && !isUnwanted) return false;
+  if (primary?.report !== null && !needsReplacement(view)) return false;
   const needed = state.request === null ? (state.contract?.peers ?? []) : [state.request.to];
   return servers.every(
     ({ name, report }) => report === null || (needed.length > 0 && !needed.includes(name)),
