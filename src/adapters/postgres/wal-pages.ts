@@ -15,6 +15,7 @@ import {
   type WalPageOrigin,
 } from '../../core/postgres/wal-page';
 import { readTextFileIfExists, syncDirectory } from './durable-files';
+import { type ForkPoint } from '../../core/replication/timelines';
 
 export interface WalDirectory {
   readonly path: string;
@@ -197,6 +198,21 @@ async function withSegment<T>(
   } finally {
     await file.close();
   }
+}
+
+/** Returns the forks whose segment is present only on the timeline that ends there, or on earlier ones. */
+export async function listForksWithoutSuccessor(
+  wal: WalDirectory,
+  forks: readonly ForkPoint[],
+): Promise<readonly ForkPoint[]> {
+  const segments = await listSegments(wal);
+  return forks.filter(({ timeline, endLsn }) => {
+    const copies = segments.filter(({ number }) => {
+      const offset = offsetInSegment(endLsn, number, wal.segmentBytes);
+      return offset >= 0 && offset < wal.segmentBytes;
+    });
+    return copies.length > 0 && copies.every((each) => each.timeline <= timeline);
+  });
 }
 
 /**

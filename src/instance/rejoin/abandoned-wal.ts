@@ -4,7 +4,7 @@
  * and then does not stop at the fork.
  */
 import { summarizeDivergedWal } from '../../adapters/postgres/diverged-wal';
-import { truncateTimelineWal } from '../../adapters/postgres/wal-pages';
+import { listForksWithoutSuccessor, truncateTimelineWal } from '../../adapters/postgres/wal-pages';
 import { hasReached, positionAt } from '../../core/postgres/position';
 import { findForkPoint, type TimelineHistory } from '../../core/replication/timelines';
 import { type ActionDependencies } from '../action-context';
@@ -48,5 +48,20 @@ export async function discardAbandonedWal(
       timeline,
       fromLsn,
     });
+  }
+}
+
+/**
+ * pg_rewind keeps the old timeline's segment that contains the fork, but cannot copy the new timeline's
+ * if the source has removed it. The abandoned records were saved before the rewind.
+ */
+export async function discardWalLeftByRewind(
+  context: ActionDependencies<'archive' | 'environment' | 'postgres'>,
+): Promise<void> {
+  if (!(await hasBackupLabel(dataDirectory(context.environment.dataVolume)))) return;
+  const { history } = await readLocalWalState(context);
+  const wal = await getWalDirectory(context);
+  for (const { timeline, endLsn } of await listForksWithoutSuccessor(wal, history)) {
+    await truncateTimelineWal(wal, timeline, endLsn);
   }
 }

@@ -9,7 +9,7 @@ import { readLocalWalState, findAndRecordWalMismatch, getWalDirectory } from './
 import { clearMismatchedWalTail, loadUpstreamContext, type UpstreamContext } from './stray-wal';
 import { type TimelineHistory } from '../../core/replication/timelines';
 import { type Upstream } from '../../core/replication/types';
-import { discardAbandonedWal } from './abandoned-wal';
+import { discardAbandonedWal, discardWalLeftByRewind } from './abandoned-wal';
 
 /**
  * This timeout is short, because a reachable upstream responds within milliseconds and a standby
@@ -48,6 +48,7 @@ export async function clearStaleWalBeforeStandbyStart(
   const isAssigned = upstream !== null || state.values.assignment !== null;
   const source = isAssigned ? upstream : await readUpstreamConfig(directory, systemIdentifier);
   if (source === null) return true;
+  await discardWalLeftByRewind(context);
   const query = loadUpstreamContext(source, secrets.replication);
   const upstreamContext = await resultOrError(query, createTimeoutSignal(UPSTREAM_MAX_MS, signal));
   signal.throwIfAborted();

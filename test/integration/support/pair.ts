@@ -94,13 +94,14 @@ export class Pair {
   }
 
   /** Kills the primary, promotes the standby, and waits until the old primary has rejoined. */
-  async failover(): Promise<void> {
+  async failover(beforeRejoin?: () => Promise<void>): Promise<void> {
     const [old, next] = [this.#primary, other(this.#primary)];
     await this.server(old).die();
     this.leader.nextTerm();
     this.#primary = next;
     this.leader.assign(next, this.#primaryTask());
     const { report } = await this.leader.until(next, isPrimary, PATIENCE_MS);
+    await beforeRejoin?.();
     this.leader.assign(old, this.#standbyTask());
     await this.server(old).start();
     await this.leader.until(old, isFollowing(report), PATIENCE_MS);
