@@ -112,15 +112,31 @@ export function checkDataLoss(
   // Replication counts as asynchronous until a higher durability has taken effect.
   const isAsynchronous = sync.wanted === null || view.spec.replication.synchronous === null;
   if (isAsynchronous && holders === null) {
-    return isPossiblyBehindSubscribers(view, server.name)
-      ? BEHIND_SUBSCRIBERS
-      : checkLag(position, lastKnownPrimaryPosition(view), view.spec.failover.lagBytesMax);
+    return checkAsynchronousLoss(candidate, view);
   }
   const quorum = checkFailoverQuorum(
     holders,
     standbys.map((other) => other.server.name),
   );
   return quorum.isMet ? checkMostAdvanced(candidate, standbys, view.state) : quorum.missing;
+}
+
+function checkAsynchronousLoss(candidate: FailoverCandidate, view: ClusterView): string | null {
+  const { name, asStandby } = candidate.server;
+  if (isPossiblyBehindSubscribers(view, name)) return BEHIND_SUBSCRIBERS;
+  // A successor that needed no lease extension from this server may have written for any length of time.
+  if (
+    asStandby === null &&
+    view.state.contract?.peers.includes(name) !== true &&
+    !isUnpromoted(view)
+  ) {
+    return 'the former primary has not followed its successor, so its lag is unknown';
+  }
+  return checkLag(
+    positionOf(candidate),
+    lastKnownPrimaryPosition(view),
+    view.spec.failover.lagBytesMax,
+  );
 }
 
 /** Whether the candidate has the commits with which an unfinished promotion began. */

@@ -55,9 +55,12 @@ const OUTAGE_MS = 30_000;
 /** Whether the primary has been silent or failing for longer than a restart takes, and no failover rule applies. */
 export function isOutageUnattended(view: ClusterView): boolean {
   const { situation, nowMs, primary, state } = view;
-  const { acceptedAtMs, leadingSinceMs } = situation.observation;
-  // A change of leader resets the outage timer, but not the node's state in Swarm.
-  const isLasting = nowMs - (acceptedAtMs ?? leadingSinceMs) > OUTAGE_MS || isPrimaryNodeDown(view);
+  const { acceptedAtMs, leadingSinceMs, isCutOff } = situation.observation;
+  // A change of leader resets the outage timer, and operators that are cut off keep taking turns.
+  const isLasting =
+    nowMs - (acceptedAtMs ?? leadingSinceMs) > OUTAGE_MS ||
+    isPrimaryNodeDown(view) ||
+    (isCutOff === true && primary?.taskError != null);
   if (primary?.report?.problem === null || !isLasting) return false;
   return (
     state.change === null && (detectPrimaryFailure(view) ?? describeUnconfirmedPeers(view)) === null

@@ -54,6 +54,10 @@ export class Progress {
     const flags = ADVICE.exec(message)?.[1];
     if (commandsLeft === 0) return ['L4', `the named commands had no effect: ${message}`];
     if (this.#needsNoHelp()) return ['L4', `writes did not resume unaided: ${message}`];
+    if (message.includes('durability to preferred')) {
+      this.#lowerDurability();
+      return await this.check(commandsLeft - 1);
+    }
     if (flags === undefined) return ['L4', `the status names no command: ${message}`];
     try {
       this.#promote(flags);
@@ -157,6 +161,17 @@ export class Progress {
       contains(end, this.#commit!.at) &&
       contains(end, survivors[0]!.end);
     return mode === 'automatic' && survivors.some(isFit) && haveQuorums(state, names);
+  }
+
+  #lowerDurability(): void {
+    this.#world.trace('user', () => 'apply durability: preferred');
+    this.#world.changeSpec((spec) => ({
+      ...spec,
+      replication: {
+        ...spec.replication,
+        synchronous: { ...spec.replication.synchronous!, durability: 'preferred' },
+      },
+    }));
   }
 
   /** Acts as an administrator, who makes sure that the primary is down before saying so. */
