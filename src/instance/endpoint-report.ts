@@ -1,5 +1,5 @@
 /** Builds the status report that endpoints use to route client connections. */
-import { REPLAY_PAUSED } from '../adapters/postgres/observe';
+import { REPLAY_PAUSED } from '../core/replication/paused-replay';
 import { intersectRanges, rejectsMore } from '../core/endpoint/proxy-access';
 import { type ServerRoutingReport } from '../core/endpoint/route';
 import { PASSWORD_LOOKUP_DATABASE } from '../core/names';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { REPLAY_PAUSED } from '../../src/adapters/postgres/observe';
+import { REPLAY_PAUSED } from '../../src/core/replication/paused-replay';
 import { chooseRoute, type ServerRoutingReport } from '../../src/core/endpoint/route';
 import { type PostgresReport } from '../../src/core/protocol';
 import { createStalenessTracker } from '../../src/instance/endpoint-report';

@@ -12,6 +12,7 @@ import {
 } from '../../src/core/what-if/what-if';
 import { running, spec, withReport, withState, withSwarm } from '../support/world';
 import { canAcknowledgeCommits } from '../../src/core/replication/sync';
+import { REPLAY_PAUSED } from '../../src/core/replication/paused-replay';
 
 const servers = ['pg1', 'pg2', 'pg3'].map((name, index) => ({
   name,
@@ -323,6 +324,20 @@ describe('a prediction for a synchronous cluster', () => {
   it('does not count on a standby that runs but cannot stream', () => {
     const stalled = changed(changed(situation, 'pg3', { receiver: null }), 'pg1', { standbys: [] });
     expect(predict(stalled, 'n2').outcome).to.equal('commits-wait');
+  });
+
+  it('predicts no end of the downtime if the remaining standby has paused its replay', () => {
+    const paused = changed(situation, 'pg3', { heldBy: REPLAY_PAUSED });
+    expect(predict(situation, 'n1').outage).to.not.equal(null);
+    expect(predict(paused, 'n1')).to.include({ successor: 'pg2', outage: null });
+    expect(predict(paused, 'n2').outcome).to.equal('goes-on');
+  });
+
+  it('expects no acknowledgement from paused standbys that still stream the former timeline', () => {
+    const held = { heldBy: REPLAY_PAUSED };
+    const paused = changed(changed(situation, 'pg2', held), 'pg3', held);
+    const { reports } = changed(paused, 'pg1', { timeline: 2 }).observation;
+    expect(canAcknowledgeCommits(situation.state!, reports)).to.equal(false);
   });
 
   it("expects no acknowledgement from a standby on the primary's former timeline", () => {

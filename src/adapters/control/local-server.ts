@@ -119,9 +119,11 @@ async function forwardToLeader(
     const answer = await askOperator(key, leader, request, FORWARD_TIMEOUT_MS);
     return answer.status === NOT_LEADER ? NO_LEADER_RESPONSE : answer;
   } catch (error) {
+    const problems = ports.networkProblems?.() ?? [];
     const hint =
-      (ports.networkProblems?.() ?? []).join(' ') ||
-      'If it has failed, another operator will take over within 10 s.';
+      problems.length > 0
+        ? `${problems.join(' ')} The clusters may still be running; try another manager.`
+        : 'If it has failed, another operator will take over within 10 s.';
     const text = `Could not reach the operator leader at ${leader}: ${errorMessage(error)}. ${hint}`;
     return errorResponse(503, 'LeaderSilent', text);
   }

@@ -12,8 +12,7 @@ import { type Lsn } from '../../core/postgres/lsn';
 import { along } from '../../core/postgres/position';
 import { type LocalConnection } from './local-connection';
 import { SERVER_STATUS_SQL, SERVER_DETAILS_SQL } from './sql';
-
-export const REPLAY_PAUSED = 'replay is paused; to resume it, run: select pg_wal_replay_resume()';
+import { REPLAY_PAUSED } from '../../core/replication/paused-replay';
 
 const TIMEOUT_MS = 2000;
 

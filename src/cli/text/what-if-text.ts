@@ -88,6 +88,7 @@ function facts(
   const { outage, loss, lost, managers, isSwarmLeaderLost, isLeadingOperatorLost } = outcome;
   const gone = lost.nodes.length > 0;
   const left = view.servers
+    .filter(({ report }) => report !== null)
     .map(({ name }) => name)
     .filter((name) => !lost.servers.includes(name) && name !== resultingPrimary(outcome));
   return [

@@ -2,7 +2,7 @@
 import { describeSyncSet } from '../replication/sync';
 import { isReplicatingAsConfigured } from '../servers/following';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
-import { type ServerView } from '../situation';
+import { type ClusterView, type ServerView } from '../situation';
 import { WORKER_STALLED_CODE } from '../workers';
 import { DATA_VOLUME_SPACE_MEASUREMENT, NO_PRIMARY_RESULT } from './evidence';
 import {
@@ -15,6 +15,7 @@ import {
   type ConditionCheckResult,
 } from './verdict';
 import { type Reason } from '../reasons';
+import { isPausedBeforeTimeline, REPLAY_PAUSED } from '../replication/paused-replay';
 
 export const checkReady: ConditionCheck = (view, context) => {
   const { change } = view.state;
@@ -25,20 +26,29 @@ export const checkReady: ConditionCheck = (view, context) => {
   if (primary?.asPrimary == null) {
     return createFailedResult('PrimaryUnknown', NO_PRIMARY_RESULT.message);
   }
-  return writeObstacle(primary, context) ?? createPassedResult('the primary is accepting writes');
+  return (
+    writeObstacle(primary, view, context) ?? createPassedResult('the primary is accepting writes')
+  );
 };
 
 const WRITE_OBSTACLES: readonly Reason[] = ['WraparoundLimit', 'CommitsWaiting'];
 
+const describePausedStandbys = ({ servers, state }: ClusterView): string =>
+  servers
+    .filter(({ asStandby }) => isPausedBeforeTimeline(asStandby, state.timeline ?? 0))
+    .map(({ name }) => `. On ${name}, ${REPLAY_PAUSED}`)
+    .join('');
+
 /** Explains why a running primary cannot commit, or returns null if it can. */
 function writeObstacle(
   { name, report }: ServerView,
+  view: ClusterView,
   { getRuleFailure }: ConditionCheckContext,
 ): ConditionCheckResult | null {
   if (getRuleFailure('Synchronous')?.reason === 'SyncStandbyMissing') {
     return createFailedResult(
       'WritesBlocked',
-      `commits on ${name} are waiting for a synchronous standby. If none can be recovered, set replication.synchronous.durability to preferred, and run pgswarm apply`,
+      `commits on ${name} are waiting for a synchronous standby${describePausedStandbys(view)}. If none can be recovered, set replication.synchronous.durability to preferred, and run pgswarm apply`,
     );
   }
   if (report?.dataVolume?.stage === 'full') {

@@ -28,6 +28,7 @@ import { type ClusterObservation } from '../observation';
 import { type PrimaryReport, type Report, type SyncStandbySet } from '../protocol';
 import { type SyncReplicationSpec } from '../spec/spec';
 import { type ClusterState, type SyncReplicationState } from '../state';
+import { isPausedBeforeTimeline } from './paused-replay';
 
 export const ASYNC_REPLICATION_STATE: SyncReplicationState = {
   wanted: null,
@@ -129,6 +130,7 @@ export function canAcknowledgeCommits(
   const observed = inTerm(primary);
   const { standbys: rows = [], timeline = 0 } = observed?.state === 'primary' ? observed : {};
   const following = wanted.names.filter((name) => {
+    if (isPausedBeforeTimeline(reports[name]?.report.postgres, timeline)) return false;
     const own = inTerm(name);
     // A WAL receiver calls itself streaming even while it fails to fetch the new timeline's history.
     const isStreaming =

@@ -19,7 +19,7 @@ import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { type ClusterState } from '../state';
 import { beginInitialization, recordInitialPrimary } from '../transitions/roles';
 import { buildStateUpdateSteps, rule, type FailedCondition, type Rule } from './rule';
-import { describeUnresponsiveServer } from '../servers/unresponsive';
+import { describeUnresponsiveServer, isServerStuck } from '../servers/unresponsive';
 import {
   getDataPosition,
   describeDataPosition,
@@ -68,6 +68,16 @@ function whyUnknown(server: ServerView, view: ClusterView): string | null {
  */
 const isRevertingRestore = ({ restored, protocol = 1 }: Report): boolean =>
   restored !== null && protocol >= PROTOCOL_0_2_0;
+
+function describeLostServerAdvice(view: ClusterView): string {
+  const hasData = view.servers.some((server) => getServerVolumeTag(server) !== null);
+  const isAnyLost = view.servers.some(
+    (server) => server.report === null && isServerStuck(server, view),
+  );
+  return hasData && isAnyLost
+    ? '. If a server does not return, make sure that it is down, remove it from the cluster file, and run pgswarm apply. This gives up the commits that only it has'
+    : '';
+}
 
 function findExistingVolumes(view: ClusterView): ExistingVolumes | null {
   if (!isNew(view) || findInitializingServer(view) !== null) return null;
@@ -343,7 +353,7 @@ export const bootstrapRules: readonly Rule[] = [
       const unknown = view.servers.flatMap((server) => whyUnknown(server, view) ?? []);
       return isNew(view) && unknown.length > 0 ? unknown.join('; ') : null;
     },
-    because: (unknown) => unknown,
+    because: (unknown, view) => unknown + describeLostServerAdvice(view),
     condition: notReady('AwaitingServers'),
   }),
   rule<ServerView>({

@@ -22,6 +22,7 @@ import { estimateLeaderLossDowntime } from './leader-loss';
 import { simulateFailure, type SimulatedDecision, type FailureSimulation } from './simulate';
 import { findMissingPeers, listWriteBlockersWithoutQuorum } from './quorum-loss';
 import { isReceivingWal } from '../replication/cascade';
+import { isPausedBeforeTimeline } from '../replication/paused-replay';
 
 /** Where the operator leader runs. This information is not part of `ClusterSnapshot`. */
 export interface OperatorPlacement {
@@ -91,6 +92,9 @@ export function predictFailureImpact(
   const stalled = view.servers
     .filter((each) => view.primary?.asPrimary != null && !isReceivingWal(each, view))
     .map(({ name }) => name);
+  const paused = view.servers
+    .filter(({ asStandby }) => isPausedBeforeTimeline(asStandby, Infinity))
+    .map(({ name }) => name);
   const silent = view.servers.filter(({ report }) => report === null);
   const lost = { ...named, servers: [...named.servers, ...silent.map(({ name }) => name)] };
   const nodes = situation.observation.swarm?.nodes ?? [];
@@ -115,7 +119,12 @@ export function predictFailureImpact(
   return {
     ...place,
     ...(isPrimaryLost || state.primary === null
-      ? predictFailover(simulation, end, { state, managers, stalled, fault: classifyFault(place) })
+      ? predictFailover(simulation, end, {
+          state,
+          managers,
+          stalled: [...stalled, ...paused],
+          fault: classifyFault(place),
+        })
       : predictSurvivingPrimary(end, {
           state,
           managers,
@@ -164,7 +173,7 @@ function predictFailover(
     outcome: 'promoted',
     successor: primary.name,
     because: `${chosen?.because ?? simulation.decision.because}${waiting}`,
-    outage: estimateDowntime(spec, fault),
+    outage: awaited === null ? estimateDowntime(spec, fault) : null,
     loss: predictDataLoss(state, end),
   };
 }
