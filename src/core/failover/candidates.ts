@@ -87,8 +87,10 @@ export function evaluateFailoverCandidates(view: ClusterView): CandidateEvaluati
   return { eligible, rejected, knownLsn, answers };
 }
 
-const isWitness = ({ name, spec }: ServerView, { state }: ClusterView): boolean =>
-  !hasDelayedReplay(spec) && getCommitHolders(state.sync)?.names.includes(name) === true;
+/** A standby that has just been made a delayed one counts once it has read all of its WAL. */
+const isWitness = ({ name, spec, asStandby }: ServerView, { state }: ClusterView): boolean =>
+  (!hasDelayedReplay(spec) || (asStandby?.receivedLsn != null && asStandby.isWarm !== true)) &&
+  getCommitHolders(state.sync)?.names.includes(name) === true;
 
 /** Returns the server's final position, or the reason why it has none that can be relied on. */
 function readAnswer(server: ServerView, view: ClusterView): FailoverCandidate | PromotionBlocker {
