@@ -1548,6 +1548,24 @@ const CASES: readonly Case[] = [
       /^could not stop pgswarm-orders-pg1 because n1 is down\. .* docker node rm --force n1$/,
   },
   {
+    name: 'deleted with its volumes while a node is down',
+    situation: withNodeDown(withSwarm(deleted(pair, true), { services: [] }), 'n1'),
+    rule: 'delete-volumes',
+    because: /whose node is down.*run: pgswarm delete orders$/,
+  },
+  {
+    name: 'retained volumes while a node is down',
+    situation: withNodeDown(withReport(fresh('both'), 'pg1', null), 'n1'),
+    rule: 'await-servers',
+    because: /remove it from the cluster file/,
+  },
+  {
+    name: "the node of a promotion's target is down",
+    situation: withNodeDown(withReport(promoting, 'pg2', null), 'n2'),
+    rule: 'promotion-await',
+    because: /--accept-data-loss --primary-is-dead$/,
+  },
+  {
     name: 'deleted with its volumes',
     situation: withSwarm(deleted(pair, true), { services: [] }),
     rule: 'delete-volumes',
@@ -1735,6 +1753,14 @@ const ELSEWHERE: readonly RuleSection[] = [
   'storage',
   'members',
 ];
+
+function withNodeDown(situation: ClusterSnapshot, name: string): ClusterSnapshot {
+  return withSwarm(situation, {
+    nodes: situation.observation.swarm!.nodes.map((node) =>
+      node.hostname === name ? { ...node, state: 'down' } : node,
+    ),
+  });
+}
 
 describe('decide', () => {
   for (const { name, situation, rule, because } of CASES) {

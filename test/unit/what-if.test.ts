@@ -330,6 +330,9 @@ describe('a prediction for a synchronous cluster', () => {
     const paused = changed(situation, 'pg3', { heldBy: REPLAY_PAUSED });
     expect(predict(situation, 'n1').outage).to.not.equal(null);
     expect(predict(paused, 'n1')).to.include({ successor: 'pg2', outage: null });
+    expect(predict(changed(situation, 'pg2', { heldBy: REPLAY_PAUSED }), 'n1').outage).to.equal(
+      null,
+    );
     expect(predict(paused, 'n2').outcome).to.equal('goes-on');
   });
 

@@ -76,6 +76,11 @@ const candidateImages = ({ spec, state, situation }: ClusterView): readonly stri
   ...new Set([spec.image, state.image, situation.image].filter((image) => image != null)),
 ];
 
+const describeLostNode = ({ nodeId }: ServerView, { swarm, spec }: ClusterView): string =>
+  swarm?.nodes.find(({ id }) => id === nodeId)?.state === 'down'
+    ? `, whose node is down. To keep the remaining volumes and finish the deletion, run: pgswarm delete ${spec.cluster}`
+    : '';
+
 /** The only rules that are evaluated while a cluster is being deleted. */
 export const deletionRules: readonly Rule[] = [
   rule<Pick<ObservedService, 'id' | 'name'>>({
@@ -110,7 +115,8 @@ export const deletionRules: readonly Rule[] = [
     section: 'deletion',
     about: 'Removes the volumes if the user requested their deletion.',
     when: (view) => (isDeleted(view) && !isRunning(view) ? volumesLeft(view) : null),
-    because: ({ name }) => `the deletion request includes the volumes for ${name}`,
+    because: (server, view) =>
+      `the deletion request includes the volumes for ${server.name}${describeLostNode(server, view)}`,
     steps: ({ name, nodeId }, view) => [
       {
         kind: 'remove-volumes',

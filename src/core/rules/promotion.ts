@@ -20,6 +20,7 @@ import { activePrimaryOverride, isSwitchoverDeclared } from '../membership/succe
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { syncStateForNewPrimary } from '../replication/sync-candidates';
 import { recordDataLossAssessment } from '../transitions/losses';
+import { isPrimaryNodeDown } from '../failover/primary-failure';
 
 export interface ActiveRoleChange {
   readonly change: RoleChange;
@@ -226,7 +227,7 @@ export const promotionWaitRules: readonly Rule[] = [
     when: (view) => findRoleChangeInPhase(view, 'promoting'),
     because: ({ change, to }, view) => {
       const problem = to?.report?.problem;
-      return `${change.to ?? ''} is being promoted${problem == null ? '' : `; ${problem.message}`}${isPromotionOverdue(view) ? describeForcedPromotion(view) : ''}`;
+      return `${change.to ?? ''} is being promoted${problem == null ? '' : `; ${problem.message}`}${isPromotionOverdue(view) || isPrimaryNodeDown(view) ? describeForcedPromotion(view) : ''}`;
     },
     condition: { type: 'Ready', reason: 'Promoting' },
     blocks: true,

@@ -92,9 +92,6 @@ export function predictFailureImpact(
   const stalled = view.servers
     .filter((each) => view.primary?.asPrimary != null && !isReceivingWal(each, view))
     .map(({ name }) => name);
-  const paused = view.servers
-    .filter(({ asStandby }) => isPausedBeforeTimeline(asStandby, Infinity))
-    .map(({ name }) => name);
   const silent = view.servers.filter(({ report }) => report === null);
   const lost = { ...named, servers: [...named.servers, ...silent.map(({ name }) => name)] };
   const nodes = situation.observation.swarm?.nodes ?? [];
@@ -122,7 +119,7 @@ export function predictFailureImpact(
       ? predictFailover(simulation, end, {
           state,
           managers,
-          stalled: [...stalled, ...paused],
+          stalled: [...stalled, ...listPausedStandbys(view, end)],
           fault: classifyFault(place),
         })
       : predictSurvivingPrimary(end, {
@@ -135,6 +132,19 @@ export function predictFailureImpact(
     story: simulation?.decisions ?? [],
     candidates: isPrimaryLost ? evaluateSurvivors(situation, state, named) : [],
   };
+}
+
+/** If a paused standby is the predicted successor, a moment's lag can make another one win instead. */
+function listPausedStandbys({ servers }: ClusterView, end: ClusterView | null): readonly string[] {
+  const paused = servers
+    .filter(({ asStandby }) => isPausedBeforeTimeline(asStandby, Infinity))
+    .map(({ name }) => name);
+  const rival = end?.servers.find(
+    ({ name, asStandby }) => asStandby !== null && !paused.includes(name),
+  );
+  return rival !== undefined && paused.includes(end?.state.primary ?? '')
+    ? [...paused, rival.name]
+    : paused;
 }
 
 function classifyFault(
