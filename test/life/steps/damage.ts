@@ -83,7 +83,11 @@ async function promoteByHand(life: Life, random: Random): Promise<void> {
     "select current_setting('archive_command') as command, current_setting('data_directory') as directory",
   );
   const file = timelineHistoryFileName(life.place.status()!.timeline! + 1);
-  const archive = String(settings!['command']).replace('%f', file).replace('%p', `pg_wal/${file}`);
+  // The first part of the command exits as soon as the server is being stopped.
+  const archive = String(settings!['command'])
+    .replace(/^.*; exec /, '')
+    .replace('%f', file)
+    .replace('%p', `pg_wal/${file}`);
   // PostgreSQL's archiver does not always get this far before the server is stopped.
   const script = `cd "$0" && touch promote && kill -USR1 $(head -n 1 postmaster.pid) && until [ -f pg_wal/${file} ]; do sleep 0.01; done; ${archive}`;
   await swarm.container(server).run('sh', '-c', script, String(settings!['directory']));
