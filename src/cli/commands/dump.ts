@@ -27,6 +27,12 @@ export interface DumpOptions extends RestorePreviewCommandOptions {
   readonly preview?: boolean;
 }
 
+/** These are treated like Ctrl-C, so that the preview and the partial file are removed. */
+const ENDING_SIGNALS = ['SIGHUP', 'SIGTERM'] as const;
+const interrupt = (): void => {
+  process.kill(process.pid, 'SIGINT');
+};
+
 export async function run(
   ports: CliPorts,
   cluster: string,
@@ -54,7 +60,12 @@ export async function run(
   }
   const hasTarget = RECOVERY_TARGET_OPTIONS.some((name) => options[name] !== undefined);
   const chunks = (hasTarget ? dumpAtTarget : dump)(ports, cluster, options);
-  await writeDumpOutput(output, transaction ? inTransaction(chunks) : chunks);
+  for (const signal of ENDING_SIGNALS) process.once(signal, interrupt);
+  try {
+    await writeDumpOutput(output, transaction ? inTransaction(chunks) : chunks);
+  } finally {
+    for (const signal of ENDING_SIGNALS) process.off(signal, interrupt);
+  }
   return EXIT_SUCCESS;
 }
 
@@ -81,6 +92,10 @@ async function* dumpAtTarget(
       ports.output.note(note);
     }
     yield* dump(ports, cluster, { ...options, preview: true }, id);
+  } catch (error) {
+    throw ports.signal.aborted
+      ? createCommandError('Interrupted', 'The dump was interrupted.')
+      : error;
   } finally {
     await submitRequest(ports, cluster, {
       verb: 'dump',
