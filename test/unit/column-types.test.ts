@@ -14,6 +14,8 @@ describe('column type parsers', () => {
     it(`parse ${name} as a number`, () => expect(read(type, '17')).to.equal(17));
   }
 
+  it('parse FLOAT8 as a number', () => expect(read(types.builtins.FLOAT8, '1.5')).to.equal(1.5));
+
   it('reject an integer that would lose precision', () => {
     expect(() => read(INT8, '7412345678901234567')).to.throw(/7412345678901234567 is too large/);
   });

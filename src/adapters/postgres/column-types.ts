@@ -19,6 +19,7 @@ const PARSERS: Readonly<Record<number, Parse>> = {
   23: parseSafeInteger,
   26: parseSafeInteger,
   114: (text) => JSON.parse(text, normalizeLsnField) as unknown,
+  701: Number,
   3220: normalizeLsn,
 };
 

@@ -222,9 +222,8 @@ export async function switchUpstreamWal(
   password: string,
 ): Promise<WalSwitchRow | null> {
   return await withConnection(databaseConfig(upstream, password), async (client) => {
-    const { rows } = await client.query<Record<keyof WalSwitchRow, string>>(SWITCH_WAL_SQL);
-    const [row] = rows;
-    return row === undefined ? null : { file: row.file, atMs: Number(row.atMs) };
+    const { rows } = await client.query<WalSwitchRow>(SWITCH_WAL_SQL);
+    return rows[0] ?? null;
   });
 }
 
