@@ -176,8 +176,9 @@ function checkMostAdvanced(
     const reported = positionOf(other);
     const isEarlier =
       names.includes(candidate.server.name) && reported.timeline < position.timeline;
-    if (isEarlier && hasFollowed && (!names.includes(name) || other.server.asStandby === null))
+    if (isEarlier && hasFollowed && (!names.includes(name) || other.server.asStandby === null)) {
       continue;
+    }
     const bytes = bytesBehind(position, isEarlier ? positionAt(position, reported.lsn) : reported, {
       diverged: null,
       unknown: null,
