@@ -262,7 +262,10 @@ async function lostPrimary(life: UpgradeLife): Promise<void> {
   // A standby without an undo copy must be cloned.
   await untilFile(life, 'pg1', 'upgrade.json');
   for (const server of life.standbys) {
-    await life.place.swarm.container(server).run('rm', '-r', '/var/lib/pgswarm/data/pgdata.undo');
+    // The server may still be adding WAL, so the copy is renamed first.
+    await life.place.swarm
+      .container(server)
+      .run('sh', '-c', 'mv "$0" "$0.lost" && rm -r "$0.lost"', '/var/lib/pgswarm/data/pgdata.undo');
   }
   await untilFile(life, 'pg2', 'pgdata.new');
   const restart = await life.place.swarm.takeDown('pg1');
