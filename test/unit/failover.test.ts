@@ -38,6 +38,7 @@ import {
   withState,
   withSwarm,
 } from '../support/world';
+import { describeForcedPromotion } from '../../src/core/failover/forced-promotion';
 
 const automatic = {
   failover: { ...spec().failover, mode: 'automatic' },
@@ -1086,6 +1087,15 @@ describe('failover', () => {
       "pg2: the server's container is shutting down",
       'pg3: the server was fenced with `pgswarm fence`',
     ]);
+  });
+
+  it('advises unfencing instead of a forced promotion if all standbys are fenced', () => {
+    const advise = (fenced: string[]): string => {
+      const situation = withState(trio, { fenced });
+      return describeForcedPromotion(buildClusterView(situation, situation.state!));
+    };
+    expect(advise(['pg2', 'pg3'])).to.match(/: pgswarm unfence \w+ SERVER$/);
+    expect(advise(['pg3'])).to.include('--accept-data-loss');
   });
 
   it('never promotes a standby with stray WAL, regardless of its LSN', () => {

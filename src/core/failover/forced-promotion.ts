@@ -11,6 +11,10 @@ import { evaluateFailoverCandidates } from './candidates';
 export function describeForcedPromotion({ spec, state, primary, servers }: ClusterView): string {
   if (servers.length < 2) return '';
   const name = state.primary ?? 'the primary';
+  // Not even a forced promotion starts a fenced server.
+  if (servers.every((each) => each === primary || state.fenced.includes(each.name))) {
+    return `. If ${name} does not return, allow a failover with: pgswarm unfence ${spec.cluster} SERVER`;
+  }
   const command = `pgswarm promote ${spec.cluster} SERVER --accept-data-loss`;
   return primary?.report == null
     ? `. If ${name} does not return, make sure that it is down, then run: ${command} --primary-is-dead`
