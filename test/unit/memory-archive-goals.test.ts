@@ -66,6 +66,22 @@ describe('an archive replay goal', () => {
     expect(since(...heard)).to.deep.equal({ pg2: 1500 });
   });
 
+  it('is not taken from a timeline that a restore abandoned', () => {
+    const restored = (report: Report, file = ''): Report => ({
+      ...report,
+      postgres: { ...report.postgres, timeline: 2 } as Report['postgres'],
+      archive: report.archive && { ...report.archive, last: { ...report.archive.last!, file } },
+    });
+    const heard = [
+      [restored(primary('0/9000000'), '000000010000000000000008'), 1000],
+      [restored(standby('0/3000000')), 1500],
+      [restored(primary('0/4000000'), '000000020000000000000003'), 2000],
+      [restored(standby('0/3000000')), 2500],
+    ] as const;
+    expect(since(...heard)).to.deep.equal({ pg2: 2500 });
+    expect(since(...heard, [restored(standby('0/4000000')), 3500])).to.deep.equal({ pg2: 3500 });
+  });
+
   it('is reset when the primary changes', () => {
     const heard = [
       [primary('0/9000000'), 1000],

@@ -70,9 +70,12 @@ function recordArchivedLsn(
   const known = primary === before.primary ? before : EMPTY_ARCHIVE_REPLAY_TARGETS;
   const next = { ...known, primary, goals: omitKey(known.goals, server) };
   const { file = '', endLsn } = archive?.last ?? {};
-  if (endLsn === undefined) return next;
+  const archivedTimeline = parseWalFileName(file)?.timeline;
+  // After a restore, the last archived file can contain WAL that no standby will replay.
+  const isEarlier = archivedTimeline !== undefined && archivedTimeline < postgres.timeline;
+  if (endLsn === undefined || isEarlier) return next;
   const previous = known.archivedLsn === null ? null : positionAt(postgres, known.archivedLsn);
   return hasReached(positionAt(postgres, endLsn), previous, { diverged: true, unknown: true })
-    ? { ...next, archivedLsn: endLsn, archivedTimeline: parseWalFileName(file)?.timeline }
+    ? { ...next, archivedLsn: endLsn, archivedTimeline }
     : next;
 }
