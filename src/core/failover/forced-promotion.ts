@@ -54,9 +54,6 @@ export const describeSplitBrainRisk = (view: ClusterView, missing: string): stri
 export const describeSelfRenewalRisk = (view: ClusterView): string =>
   `${view.state.primary ?? ''} may still be accepting writes, because it was allowed to renew its own lease on a Swarm with two managers. If it does not return, make sure that it is down, then run: ${formatDeadPrimaryCommand(view)}`;
 
-const hasKnownFault = ({ primary }: ClusterView): boolean =>
-  (primary?.taskError ?? primary?.report?.problem) != null;
-
 const OUTAGE_MS = 30_000;
 
 /** Whether the primary has been silent or failing for longer than a restart takes, and no failover rule applies. */
@@ -67,7 +64,7 @@ export function isOutageUnattended(view: ClusterView): boolean {
   const isLasting =
     nowMs - (acceptedAtMs ?? leadingSinceMs) > OUTAGE_MS ||
     isPrimaryNodeDown(view) ||
-    (isCutOff === true && hasKnownFault(view));
+    isCutOff === true;
   if (primary?.report?.problem === null || !isLasting) return false;
   return (
     state.change === null && (detectPrimaryFailure(view) ?? describeUnconfirmedPeers(view)) === null

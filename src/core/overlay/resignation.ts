@@ -6,6 +6,7 @@
 import { type ClusterView } from '../situation';
 import { isBroken, isCutOff, lastWorkedAtMs, reportedLinks } from './links';
 import { type Link, type OverlayView } from './links';
+import { CUT_OFF_PATIENCE_MS } from '../failover/primary-failure';
 
 /**
  * When a node fails, the operators' last contacts with it can be about a second apart. A larger
@@ -89,6 +90,11 @@ export function isOutOfTouch(view: ClusterView): boolean {
   if (nowMs - situation.observation.leadingSinceMs < CONTACT_TIMEOUT_MS) return false;
   if (primary?.report !== null && !needsReplacement(view)) return false;
   const needed = state.request === null ? (state.contract?.peers ?? []) : [state.request.to];
+  // The servers within reach may be too few for a failover, or unfit for it.
+  const { acceptedAtMs, leadingSinceMs } = situation.observation;
+  const { ttlMs, delayMs } = view.spec.failover;
+  const limitMs = Math.max(CUT_OFF_PATIENCE_MS, ttlMs + delayMs) + CONTACT_TIMEOUT_MS;
+  if (needed.length > 0 && nowMs - (acceptedAtMs ?? leadingSinceMs) >= limitMs) return true;
   return servers.every(
     ({ name, report }) => report === null || (needed.length > 0 && !needed.includes(name)),
   );
