@@ -78,11 +78,15 @@ describe('pg_basebackup invocation', () => {
       '--label=pgswarm 20261121T180000Z',
       '--wal-method=stream',
       '--checkpoint=fast',
-      '--manifest-checksums=SHA256',
+      '--manifest-checksums=CRC32C',
       '--progress',
       '--format=tar',
       '--compress=server-zstd:level=1,workers=2',
     ]);
+  });
+
+  it('takes the SHA-256 checksums of a plain backup from the manifest', () => {
+    expect(ask({ format: 'plain' })).to.include('--manifest-checksums=SHA256');
   });
 
   it('uses server-side compression only for the tar format', () => {
@@ -110,7 +114,7 @@ describe('pg_basebackup invocation', () => {
   it('combines incremental backups from oldest to newest', () => {
     expect(buildCombineBackupArguments(['/full', '/first', '/second'], '/out')).to.deep.equal([
       '--output=/out',
-      '--manifest-checksums=SHA256',
+      '--manifest-checksums=CRC32C',
       '/full',
       '/first',
       '/second',
@@ -191,9 +195,9 @@ describe('backup metadata', () => {
     ];
     expect(lines.map(parseManifestFileLine)).to.deep.equal([
       null,
-      { path: 'base/1/1', bytes: 3, sha256: SHA256 },
-      { path: '\uFFFD', bytes: 3, sha256: SHA256 },
-      { path: 'a},', bytes: 3, sha256: SHA256 },
+      { path: 'base/1/1', bytes: 3, algorithm: 'SHA256', checksum: SHA256 },
+      { path: '\uFFFD', bytes: 3, algorithm: 'SHA256', checksum: SHA256 },
+      { path: 'a},', bytes: 3, algorithm: 'SHA256', checksum: SHA256 },
     ]);
   });
 

@@ -53,7 +53,8 @@ export function buildPgBasebackupArguments(plan: BaseBackupPlan): readonly strin
     `--label=pgswarm ${order.id}`,
     '--wal-method=stream',
     '--checkpoint=fast',
-    '--manifest-checksums=SHA256',
+    // Every stored file gets a SHA-256 checksum. For a plain backup, the manifest supplies it.
+    `--manifest-checksums=${format === 'tar' ? 'CRC32C' : 'SHA256'}`,
     '--progress',
     `--format=${format}`,
     ...(format === 'tar' ? [`--compress=${compressionOption(order)}`] : []),

@@ -23,6 +23,14 @@ interface RawFile {
   readonly Checksum?: string;
 }
 
+export interface ManifestFile {
+  /** Relative to the data directory. */
+  readonly path: string;
+  readonly bytes: number;
+  readonly algorithm: string;
+  readonly checksum: string;
+}
+
 interface RawWalRange {
   readonly Timeline: number;
   readonly 'Start-LSN': Lsn;
@@ -31,16 +39,16 @@ interface RawWalRange {
 
 /**
  * Parses one line of a manifest, in which PostgreSQL lists one file per line. Returns null unless
- * the line describes a file with a SHA-256 checksum. The path is relative to the data directory.
+ * the line describes a file with a checksum.
  */
-export function parseManifestFileLine(line: string): BackupFileEntry | null {
+export function parseManifestFileLine(line: string): ManifestFile | null {
   if (!/^\{ ?"(Encoded-)?Path":/.test(line)) return null;
   const file = JSON.parse(line.slice(0, line.lastIndexOf('}') + 1)) as RawFile;
-  const { Size: bytes, Checksum: sha256 } = file;
+  const { Size: bytes, Checksum: checksum, 'Checksum-Algorithm': algorithm } = file;
   const path = file.Path ?? Buffer.from(file['Encoded-Path'] ?? '', 'hex').toString();
-  return sha256 === undefined || file['Checksum-Algorithm'] !== 'SHA256'
+  return checksum === undefined || algorithm === undefined
     ? null
-    : { path, bytes, sha256 };
+    : { path, bytes, algorithm, checksum };
 }
 
 /** Merges a backup's WAL ranges. There are several if a standby switched timelines during it. */

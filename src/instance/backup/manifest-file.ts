@@ -33,7 +33,9 @@ export async function* readManifestFiles(data: string): AsyncGenerator<BackupFil
   const manifest = await open(join(data, BACKUP_MANIFEST_FILE));
   for await (const line of manifest.readLines()) {
     const file = parseManifestFileLine(line);
-    if (file !== null) yield file;
+    if (file?.algorithm === 'SHA256') {
+      yield { path: file.path, bytes: file.bytes, sha256: file.checksum };
+    }
   }
 }
 

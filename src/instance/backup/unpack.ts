@@ -258,7 +258,7 @@ async function combine(
 export const buildCombineBackupArguments = (
   inputs: readonly string[],
   output: string,
-): readonly string[] => [`--output=${output}`, '--manifest-checksums=SHA256', ...inputs];
+): readonly string[] => [`--output=${output}`, '--manifest-checksums=CRC32C', ...inputs];
 
 async function directoryOf(
   stored: StoredBackup,

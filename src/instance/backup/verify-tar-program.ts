@@ -15,13 +15,18 @@ import { pipeline } from 'node:stream/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { extract, type Headers } from 'tar-stream';
 import { type BackupFileEntry } from '../../core/backup/file-list';
-import { parseManifestFileLine, renderManifestChecksum } from '../../core/backup/manifest';
+import {
+  type ManifestFile,
+  parseManifestFileLine,
+  renderManifestChecksum,
+} from '../../core/backup/manifest';
 import {
   parseTarArchiveName,
   WAL_ARCHIVE_DIRECTORY,
   type TarArchive,
 } from '../../core/backup/tar-archives';
 import { errorMessage } from '../../core/errors';
+import { CRC32C_START, updateCrc32c, viewOf } from '../../core/postgres/crc32c';
 
 export interface TarInspection {
   readonly problem: string | null;
@@ -41,9 +46,12 @@ const lists = {
   listed: openSync(join(work, 'listed'), 'w'),
 };
 
-function addToList(list: keyof typeof lists, { path, bytes, sha256 }: BackupFileEntry): void {
+function addToList(
+  list: keyof typeof lists,
+  { path, bytes, checksum }: Omit<ManifestFile, 'algorithm'>,
+): void {
   if (path.startsWith(WAL_ARCHIVE_DIRECTORY)) return;
-  appendFileSync(lists[list], `${JSON.stringify(path)}\t${bytes} ${sha256}\n`);
+  appendFileSync(lists[list], `${JSON.stringify(path)}\t${bytes} ${checksum}\n`);
 }
 
 /** Yields until the backup is complete, and then once more. */
@@ -74,17 +82,41 @@ async function* follow(path: string, onData: (chunk: Buffer) => void): AsyncGene
   await file.close();
 }
 
+interface Checksum {
+  update(chunk: Buffer): unknown;
+  digest(encoding: 'hex'): string;
+}
+
+function createCrc32c(): Checksum {
+  let state = CRC32C_START;
+  return {
+    update: (chunk) => (state = updateCrc32c(state, viewOf(chunk), 0, chunk.length)),
+    // PostgreSQL writes the value in the byte order of the machine.
+    digest: (encoding) => Buffer.from(Int32Array.of(~state).buffer).toString(encoding),
+  };
+}
+
+/** Backups from before version 0.5.0 use SHA-256. One that has no manifest yet is being taken now. */
+async function chooseChecksum(): Promise<() => Checksum> {
+  if (!existsSync(manifest)) return createCrc32c;
+  const file = await open(manifest);
+  const { buffer } = await file.read().finally(() => file.close());
+  const isSha256 = /"Checksum-Algorithm": ?"SHA256"/.test(buffer.toString());
+  return isSha256 ? () => createHash('sha256') : createCrc32c;
+}
+
 async function inspectArchive(
   name: string,
   { directory, decompressor: [program, ...options] }: TarArchive,
 ): Promise<BackupFileEntry> {
+  const createChecksum = await chooseChecksum();
   const members = extract().on('entry', (header: Headers, content: Readable, next: () => void) => {
-    const hash = createHash('sha256');
+    const hash = createChecksum();
     content.on('data', (chunk: Buffer) => hash.update(chunk));
     content.on('end', () => {
       const path = directory + header.name.replace(/^\.\//, '');
       if (header.type === 'file') {
-        addToList('found', { path, bytes: header.size ?? 0, sha256: hash.digest('hex') });
+        addToList('found', { path, bytes: header.size ?? 0, checksum: hash.digest('hex') });
       }
       next();
     });

@@ -17,7 +17,7 @@ export function forgedRecord(kind: keyof typeof KINDS, previous: bigint): Buffer
 }
 
 /** Computes CRC-32C one bit at a time, which is fast enough for a few bytes. */
-function crc32c(bytes: Buffer): number {
+export function crc32c(bytes: Buffer): number {
   let crc = 0xffffffff;
   for (const byte of bytes) {
     crc ^= byte;
