@@ -19,7 +19,7 @@ import { openLab } from '../matrix/open';
 import { violations } from '../matrix/result';
 import { runMatrix, type Outcome } from '../matrix/run-matrix';
 import { measureCrashLimit, type CrashLimit } from './crash-baseline';
-import { measureIdle } from './idle';
+import { hostsOf, measureIdle } from './idle';
 import { failoverTable, failoverMarkdown } from './failover-report';
 
 interface Options {
@@ -108,8 +108,10 @@ async function steady(deployment: Deployment): Promise<number> {
   if (shape === undefined) throw new Error('no cluster configuration to measure');
   await (await MatrixCluster.create(deployment, shape)).settled();
   await pause(steadySeconds * 1000);
-  const idle = await measureIdle(deployment.lab, steadySeconds);
-  return idle.reduce((sum, { processorPercent }) => sum + processorPercent, 0);
+  const idle = await measureIdle(hostsOf(deployment.lab), steadySeconds);
+  return idle
+    .filter(({ program }) => program === 'operator' || program === 'instance')
+    .reduce((sum, { processorPercent }) => sum + processorPercent, 0);
 }
 
 /** Describes the command, date and hardware for readers of the report. */

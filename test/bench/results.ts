@@ -1,5 +1,5 @@
 /** Compares the results of the switchover benchmark with its targets. */
-import { type Idle, type Program } from './idle';
+import { type Idle } from './idle';
 import { type Reported } from './managed-pair';
 import { type Phase } from './phase';
 import { summarise, type Summary } from './statistics';
@@ -23,6 +23,8 @@ export interface Target {
 
 const ratioMax = 2.5;
 const newPairSecondsMax = 25;
+type Program = 'operator' | 'instance';
+
 const residentMbMax: Readonly<Record<Program, number>> = { operator: 90, instance: 70 };
 const processorPercentMax = 1;
 

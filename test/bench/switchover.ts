@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { seconds, step } from '../lab/progress';
 import { LabError } from '../lab/shell';
 import { repository } from '../lab/stage';
-import { measureIdle } from './idle';
+import { hostsOf, measureIdle } from './idle';
 import { Installation } from './installation';
 import { measureLimit } from './limit';
 import { type LoadOptions } from './load';
@@ -67,7 +67,7 @@ async function measure(installation: Installation, options: Options): Promise<Re
   const isNew = (await installation.status(pair.cluster)) === null;
   const newPairMs = isNew ? await step('creating a two-server cluster', () => pair.create()) : null;
   const idle = await step(`watching idle processes for ${seconds(options.idle * 1000)}`, () =>
-    measureIdle(installation.lab, options.idle),
+    measureIdle(hostsOf(installation.lab), options.idle),
   );
   const limit: Phase<SwitchTimes>[] = [];
   const pgswarm: Phase<Reported>[] = [];

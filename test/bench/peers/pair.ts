@@ -11,6 +11,7 @@ import { buildImage } from '../../lab/images';
 import { step } from '../../lab/progress';
 import { waitFor } from '../../lab/shell';
 import { type Place } from '../load';
+import { type Host } from '../idle';
 
 export type Tool = 'patroni' | 'repmgr';
 
@@ -78,6 +79,14 @@ export class PeerPair {
     await isOver;
     await this.#pair('back');
     await this.#settled();
+  }
+
+  get host(): Host {
+    const exec = ['exec', '--privileged', '--user', 'root', this.#container];
+    return {
+      node: this.#container,
+      run: (command) => docker(this.#place.daemon, [...exec, ...command]),
+    };
   }
 
   async remove(): Promise<void> {
