@@ -12,7 +12,6 @@ import { createClusterStateMachine } from '../src/operator/cluster/cluster-machi
 import { lifecycleMachine } from '../src/instance/lifecycle-machine';
 import { renderOperations } from './operations-reference';
 import { renderMetrics } from './metrics-reference';
-import { workerMachine } from '../src/instance/workers/worker-machine';
 
 const ROOT = join(__dirname, '..');
 
@@ -111,7 +110,7 @@ function renderMachines(): string {
   });
   return `# State machines
 
-Generated from the machine definitions by \`npm run generate\`. The first two take their actions from
+Generated from the machine definitions by \`npm run generate\`. The machines take their actions from
 \`decide\` (the operator, see [the rules](rules.md)) or \`chooseNextAction\` (the instance manager).
 
 ## Operator reconciliation loop (one per cluster)
@@ -121,12 +120,6 @@ ${renderStateDiagram(cluster)}
 ## Instance manager lifecycle (one per server)
 
 ${renderStateDiagram(lifecycleMachine)}
-
-## Background worker
-
-A run that makes no progress is aborted and reported, and remains \`running\` until it returns.
-
-${renderStateDiagram(workerMachine)}
 `;
 }
 

@@ -16,7 +16,8 @@ import { CERTIFICATE_FILE } from '../core/names';
 import { type Report } from '../core/protocol';
 import { type ClusterKeys } from './cluster-keys';
 import { type InstanceEnvironment } from './environment';
-import { type SupervisedWorker, type WorkerSupervisor } from './workers/supervisor';
+import { type SupervisedWorker } from './workers/supervised-worker';
+import { type WorkerSupervisor } from './workers/supervisor';
 
 const DAY_MS = 24 * 60 * 60_000;
 /** Renew when a third of the validity period remains. */

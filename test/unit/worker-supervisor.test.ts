@@ -3,7 +3,8 @@ import sinon from 'sinon';
 import { createLogger } from 'winston';
 import { OperatingError } from '../../src/core/errors';
 import { type Reason } from '../../src/core/reasons';
-import { WorkerSupervisor, type SupervisedWorker } from '../../src/instance/workers/supervisor';
+import { type SupervisedWorker } from '../../src/instance/workers/supervised-worker';
+import { WorkerSupervisor } from '../../src/instance/workers/supervisor';
 import { type Worker, type WorkerRunContext } from '../../src/instance/workers/worker';
 
 describe('the supervisor of background workers', () => {

@@ -56,6 +56,8 @@ export interface SignedServerPorts {
   readonly log: Log;
 }
 
+/** Shared by all requests, because creating an error with its stack trace is expensive. */
+const CLOSED = new DOMException('This operation was aborted', 'AbortError');
 const UNAUTHORIZED = 401;
 /**
  * The keep-alive timeout is longer than the interval between requests, so that clients can reuse
@@ -86,7 +88,7 @@ async function serve(
   response: ServerResponse,
 ): Promise<void> {
   const disconnected = new AbortController();
-  response.once('close', () => disconnected.abort());
+  response.once('close', () => disconnected.abort(CLOSED));
   const cluster = getHeader(request, CLUSTER_HEADER);
   const nonce = getHeader(request, NONCE_HEADER);
   const { method = '', url: path = '' } = request;

@@ -78,7 +78,8 @@ import {
   type WalRequest,
 } from './wal-socket';
 import { workerInterval } from '../workers/interval';
-import { type SupervisedWorker, type WorkerSupervisor } from '../workers/supervisor';
+import { type SupervisedWorker } from '../workers/supervised-worker';
+import { type WorkerSupervisor } from '../workers/supervisor';
 import {
   findTimelineHistory,
   newestTimelineHistory,

@@ -1,5 +1,6 @@
 /** A supervised worker whose next run can be requested and awaited. */
-import { type SupervisedWorker, type WorkerSupervisor } from '../workers/supervisor';
+import { type SupervisedWorker } from '../workers/supervised-worker';
+import { type WorkerSupervisor } from '../workers/supervisor';
 import { type Worker } from '../workers/worker';
 
 export class AwaitableWorker {

@@ -15,7 +15,8 @@ import { type InstanceEnvironment } from '../environment';
 import { type AssignmentUpdate, type InstanceComponent } from '../instance-component';
 import { type LocalPostgres } from '../postgres/local-postgres';
 import { dataDirectory } from '../volume/volume';
-import { type SupervisedWorker, type WorkerSupervisor } from '../workers/supervisor';
+import { type SupervisedWorker } from '../workers/supervised-worker';
+import { type WorkerSupervisor } from '../workers/supervisor';
 import { type WorkerRunContext } from '../workers/worker';
 import { copySource } from './copy-source';
 import {

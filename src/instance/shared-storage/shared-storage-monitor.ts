@@ -15,7 +15,8 @@ import {
 } from '../instance-component';
 import { dataDirectory, spoolDirectoryPath } from '../volume/volume';
 import { measureDataDirectorySize } from './copy-idle-directory';
-import { type SupervisedWorker, type WorkerSupervisor } from '../workers/supervisor';
+import { type SupervisedWorker } from '../workers/supervised-worker';
+import { type WorkerSupervisor } from '../workers/supervisor';
 
 const CHECK_INTERVAL_MS = 5000;
 /**

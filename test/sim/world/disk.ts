@@ -6,7 +6,7 @@ import {
   DiskHealthMonitor,
   type DiskHealthMonitorOptions,
 } from '../../../src/instance/volume/disk-health-monitor';
-import { SupervisedWorker } from '../../../src/instance/workers/supervisor';
+import { SupervisedWorker } from '../../../src/instance/workers/supervised-worker';
 import { type SimProcess } from '../kernel/process';
 
 const POLL_MS = 100;
