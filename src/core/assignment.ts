@@ -65,6 +65,8 @@ import { canImport } from './import/spec';
 import { buildImportOrder, isClosedForImport } from './import/task';
 import { withMajorUpgrade } from './major-upgrade/assignment';
 import { type ServerLocation, type Upstream } from './replication/types';
+import { LastResult } from './last-result';
+import { type EndpointSettings } from './endpoint/types';
 
 /**
  * The report interval while the old primary is stopping. The switchover target already reports
@@ -264,10 +266,15 @@ const servesProxies = ({ spec, swarm, servers }: ClusterView): boolean =>
   ) ||
   servers.some(({ report }) => report?.endpoints?.some(isTransparentEndpoint) === true);
 
-const endpointField = (spec: Spec, view: ClusterView): Pick<InstanceSettings, 'endpoint'> =>
-  spec.endpoint === undefined
-    ? {}
-    : { endpoint: buildEndpointSettings(spec, spec.endpoint, servesProxies(view)) };
+const ENDPOINT_SETTINGS = new LastResult<EndpointSettings>();
+
+function endpointField(spec: Spec, view: ClusterView): Pick<InstanceSettings, 'endpoint'> {
+  const { endpoint } = spec;
+  if (endpoint === undefined) return {};
+  const isProxied = servesProxies(view);
+  const build = (): EndpointSettings => buildEndpointSettings(spec, endpoint, isProxied);
+  return { endpoint: ENDPOINT_SETTINGS.get(spec, isProxied, build) };
+}
 
 function listProxyNames(view: ClusterView): readonly string[] {
   const { spec, swarm, servers } = view;

@@ -31,6 +31,7 @@ import { resolveJoinedNetworks } from './swarm/joined-networks';
 import { nodeAddresses } from './swarm/nodes';
 import { findProxySubnet } from './swarm/proxy-network';
 import { findNewestTask, findTaskError } from './swarm/tasks';
+import { LastResult } from './last-result';
 
 /**
  * The maximum age of a Swarm observation. If the last observation is older, the state of the Swarm
@@ -107,11 +108,14 @@ function desiredFor(
         ? (findInitializingServer({ state, servers }) ?? spec.primary)
         : null,
   };
-  return {
+  const services = situation.observation.swarm?.services;
+  return DESIRED.get(services ?? spec, [spec, inputs], () => ({
     ...buildDesiredSwarmObjects(spec, inputs),
-    endpoints: buildDesiredEndpoints(spec, inputs, situation.observation.swarm?.services),
-  };
+    endpoints: buildDesiredEndpoints(spec, inputs, services),
+  }));
 }
+
+const DESIRED = new LastResult<DesiredSwarmState>();
 
 function serverView(
   situation: ClusterSnapshot,

@@ -59,6 +59,8 @@ export class Keyring {
    * the rotation completes.
    */
   readonly nextRootKey: Buffer | null;
+  /** The keys that sign requests between operators, newest first. Null without a root key. */
+  readonly operatorKeys: readonly Buffer[] | null;
   readonly #ports: { readonly store: Store; readonly clock: Clock };
   /**
    * Cached UIDs by cluster name. Only existing clusters are cached, because unauthenticated
@@ -76,13 +78,8 @@ export class Keyring {
     this.#ports = ports;
     this.rootKey = readRootKey(files.present);
     this.nextRootKey = this.rootKey === null ? null : readRootKey(files.next);
-  }
-
-  /** The keys that sign requests between operators, newest first. Null without a root key. */
-  get operatorKeys(): readonly Buffer[] | null {
-    if (this.rootKey === null) return null;
     const all = [this.nextRootKey, this.rootKey].filter((key) => key !== null);
-    return all.map(deriveOperatorKey);
+    this.operatorKeys = this.rootKey === null ? null : all.map(deriveOperatorKey);
   }
 
   /** Returns the web UI's access token, or null without a root key. */

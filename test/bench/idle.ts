@@ -8,7 +8,7 @@ const PROGRAMS = {
   instance: /^\S*node .*main\.js instance/,
   watchdog: /^(\S*node .*watchdog-process|bash -c missed)/,
   endpoint: /^node .*main\.js endpoint/,
-  PgBouncer: /^\S*pgbouncer /,
+  proxy: /^\S*(pgbouncer|haproxy) /,
   PostgreSQL: /^\S*postgres[: ]/,
   Patroni: /^\S*python\S* \S*patroni /,
   etcd: /^etcd /,

@@ -1,7 +1,7 @@
 /**
  * Rules for scheduled restore drills. As with backups, a single run makes up for all missed runs.
  */
-import { nextCronOccurrence } from '../backup/schedule';
+import { type CronSchedule, nextCronOccurrence } from '../backup/schedule';
 import { DRILL_RECOVERY_TARGET } from '../restore/scratch-restore';
 import { type ClusterView } from '../situation';
 import { type ScheduleState } from '../state';
@@ -24,7 +24,10 @@ export const drillScheduleRules: readonly Rule[] = [
       const { primary, drillSchedule: before } = view.state;
       const wanted = desiredSchedule(view);
       const isSame = wanted?.schedule === before?.schedule && wanted?.timeZone === before?.timeZone;
-      return primary === null || isSame ? null : { schedule: wanted };
+      if (primary === null || isSame) return null;
+      if (wanted === null) return { schedule: null };
+      const nextDueAt = nextCronOccurrence(wanted, view.situation.now);
+      return { schedule: { ...wanted, nextDueAt, last: null } };
     },
     because: (followed) => `the restore drill schedule has changed: ${describe(followed)}`,
     steps: (followed, view) =>
@@ -72,11 +75,9 @@ export const drillScheduleRules: readonly Rule[] = [
   }),
 ];
 
-function desiredSchedule({ spec, situation }: ClusterView): ScheduleState | null {
+function desiredSchedule({ spec }: ClusterView): CronSchedule | null {
   const { schedule = null, timeZone = 'UTC' } = spec.backup.drill ?? {};
-  if (schedule === null) return null;
-  const time = { schedule, timeZone };
-  return { ...time, nextDueAt: nextCronOccurrence(time, situation.now), last: null };
+  return schedule === null ? null : { schedule, timeZone };
 }
 
 const serverOf = ({ spec }: ClusterView): string | null => spec.backup.drill?.server ?? null;

@@ -6,7 +6,6 @@ import { type ObservedService, type ObservedTask } from '../observation';
 import { PROTOCOL_0_2_0, PROTOCOL_0_3_0 } from '../protocol';
 import { type ServerView, type ClusterView } from '../situation';
 import { type DesiredService } from '../steps';
-import { diffServiceSpec } from '../swarm/diff';
 import { resolveNode } from '../swarm/nodes';
 import {
   isPinnedToNode,
@@ -14,7 +13,7 @@ import {
   postponeProxy,
   preserveEndpointServerList,
 } from '../swarm/endpoints';
-import { findServiceDrifts, isContainerBeingReplaced } from '../swarm/drift';
+import { differencesOf, findServiceDrifts, isContainerBeingReplaced } from '../swarm/drift';
 import { findProxySubnet } from '../swarm/proxy-network';
 import { rule, type FailedCondition, type Rule } from './rule';
 import { isAwaitingImage } from '../swarm/image-checks';
@@ -115,7 +114,6 @@ const isAwaitingProxySupport = (view: ClusterView): boolean =>
 
 function drifts(view: ClusterView, mustWait = isAwaitingProxySupport(view)): readonly Drift[] {
   const services = endpointsOf(view)?.services ?? [];
-  const ids = Object.fromEntries(view.swarm?.networks.map(({ name, id }) => [name, id]) ?? []);
   return services.flatMap((final) => {
     const observed = findService(view, final);
     if (observed === undefined) return [];
@@ -132,7 +130,7 @@ function drifts(view: ClusterView, mustWait = isAwaitingProxySupport(view)): rea
     const required = isListSufficient
       ? preserveEndpointServerList(service, observed.spec)
       : service;
-    const paths = diffServiceSpec(required.spec, observed.spec, ids);
+    const paths = differencesOf(required, observed, view.swarm?.networks ?? []);
     // Every update restarts the endpoint anyway, so refresh its server list at the same time.
     return paths.length === 0 ? [] : [{ desired: service, observed, paths, cannotDiscoverCluster }];
   });

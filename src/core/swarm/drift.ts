@@ -79,20 +79,21 @@ function mustUpdateRemovedServer(server: ServerView, view: ClusterView): boolean
  * Compares a service with its desired definition. The result is cached per Swarm observation,
  * because this is the most expensive part of reconciliation and the inputs rarely change.
  */
-function differencesOf(
+export function differencesOf(
   { spec }: DesiredService,
   seen: ObservedService,
   networks: readonly ObservedNetwork[],
 ): readonly string[] {
-  const wanted = JSON.stringify(spec);
   const last = COMPARED.get(seen);
+  const wanted = last?.spec === spec ? last.wanted : JSON.stringify(spec);
   if (last?.wanted === wanted && last.networks === networks) return last.paths;
   const paths = diffServiceSpec(spec, seen.spec, idsOf(networks));
-  COMPARED.set(seen, { wanted, networks, paths });
+  COMPARED.set(seen, { spec, wanted, networks, paths });
   return paths;
 }
 
 interface Comparison {
+  readonly spec: DesiredService['spec'];
   readonly wanted: string;
   readonly networks: readonly ObservedNetwork[];
   readonly paths: readonly string[];

@@ -22,6 +22,7 @@ import { MissedSwitchDetector } from './missed-switch';
 import { ReceivedPositionTracker } from './received-position';
 import { ReplayTimelineTracker } from './replay-timeline';
 import { wakePostmaster, logStandbySnapshot, SlotSyncTrigger } from './slot-sync';
+import { alignDelay } from '../../adapters/align-delay';
 
 const OBSERVE_EVERY_MS = 1000;
 /**
@@ -336,7 +337,7 @@ export class PostgresObserver {
     const everyMs = this.isStreaming
       ? Math.max(this.#intervalMs, STREAMING_POLL_MS)
       : this.#intervalMs;
-    if (this.hasSeenReload) return everyMs;
+    if (this.hasSeenReload) return alignDelay(everyMs);
     return Math.min(everyMs, Math.max(0, this.#reloadedAtMs - performance.now()));
   }
 }
