@@ -69,8 +69,12 @@ export function findNextOperator({ self, links }: OverlayView): string | undefin
 /** The time in which the servers find a new leader, even if they first try an unreachable operator. */
 const CONTACT_TIMEOUT_MS = 8_000;
 
-/** The time that a failing primary is given to start under the only leader that can grant its lease. */
-const START_TIMEOUT_MS = 20_000;
+/**
+ * The time that a failing primary is given to start under the only leader that can grant its lease. It
+ * allows four attempts. A successor cannot see that the primary fails, and returns the leadership once,
+ * so this time passes twice before `CUT_OFF_PATIENCE_MS` begins.
+ */
+const START_TIMEOUT_MS = 10_000;
 
 /** Whether the primary reports but cannot run, and a user or an automatic failover would replace it. */
 function needsReplacement({ primary, state, spec, situation, nowMs }: ClusterView): boolean {
