@@ -27,13 +27,29 @@ import {
 } from './rollout';
 import { isFailing } from '../membership/removal';
 import { isChangingNode } from '../membership/placement';
+import { getContractHandshake } from '../failover/contract';
 
 /** A running container that has not reported for less than this time may only be overloaded. */
 const BRIEF_SILENCE_MS = 60_000;
 
 /** Returns why an automatic restart of a working server must be postponed, or null. */
 export const findUpdateBlocker = (view: ClusterView, server: string): string | null =>
-  findOperationBlocker(view, 'update') ?? findRestartBlocker(view, server);
+  findOperationBlocker(view, 'update') ??
+  findRestartBlocker(view, server) ??
+  describeLeavingPeer(view, server);
+
+/** A stopping primary would hand over to a removed server for as long as that is a failover candidate. */
+function describeLeavingPeer({ state, servers }: ClusterView, server: string): string | null {
+  const { offer } = getContractHandshake(state);
+  if (server !== state.primary || offer === null) return null;
+  const leaving = servers.find(
+    ({ name, isRemoved }) =>
+      isRemoved && state.contract?.peers.includes(name) === true && !offer.peers.includes(name),
+  );
+  return leaving === undefined
+    ? null
+    : `the removed server ${leaving.name} is still a failover candidate`;
+}
 
 /** Returns why the recorded restart may not stop this server now, or null. */
 export const findRecordedRestartBlocker = (view: ClusterView, server: string): string | null =>
