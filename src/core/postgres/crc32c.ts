@@ -1,5 +1,5 @@
 /**
- * CRC-32C, the checksum of WAL records. The functions work on the raw state, which starts as
+ * CRC-32C, the checksum of WAL records and of the files in tar backups. The functions work on the raw state, which starts as
  * `CRC32C_START` and is inverted at the end.
  */
 
@@ -10,17 +10,17 @@ export const CRC32C_START = -1;
 const timesX = (value: number): number => (value >>> 1) ^ (value & 1 ? POLYNOMIAL : 0);
 
 /** Row n has the effect of a byte that is followed by n more bytes. */
-const TABLE = Int32Array.from({ length: 8 * 256 }, (_, index) => {
+const TABLE = Int32Array.from({ length: 16 * 256 }, (_, index) => {
   let value = index & 0xff;
   for (let bits = 8 * ((index >> 8) + 1); bits > 0; bits -= 1) value = timesX(value);
   return value;
 });
 
-const lookUpWord = (word: number, row: number): number =>
-  (TABLE[row + 768 + (word & 0xff)] ?? 0) ^
-  (TABLE[row + 512 + ((word >>> 8) & 0xff)] ?? 0) ^
-  (TABLE[row + 256 + ((word >>> 16) & 0xff)] ?? 0) ^
-  (TABLE[row + (word >>> 24)] ?? 0);
+const lookUpWord = (table: Int32Array, word: number, row: number): number =>
+  (table[row + 768 + (word & 0xff)] ?? 0) ^
+  (table[row + 512 + ((word >>> 8) & 0xff)] ?? 0) ^
+  (table[row + 256 + ((word >>> 16) & 0xff)] ?? 0) ^
+  (table[row + (word >>> 24)] ?? 0);
 
 export const viewOf = (bytes: Uint8Array): DataView =>
   new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
@@ -28,11 +28,15 @@ export const viewOf = (bytes: Uint8Array): DataView =>
 export function updateCrc32c(state: number, data: DataView, from: number, to: number): number {
   let value = state | 0;
   let at = from;
-  for (; at + 8 <= to; at += 8) {
+  const table = TABLE;
+  for (; at + 16 <= to; at += 16) {
     value =
-      lookUpWord(value ^ data.getInt32(at, true), 1024) ^
-      lookUpWord(data.getInt32(at + 4, true), 0);
+      lookUpWord(table, value ^ data.getInt32(at, true), 3072) ^
+      lookUpWord(table, data.getInt32(at + 4, true), 2048) ^
+      lookUpWord(table, data.getInt32(at + 8, true), 1024) ^
+      lookUpWord(table, data.getInt32(at + 12, true), 0);
   }
+  for (; at + 4 <= to; at += 4) value = lookUpWord(table, value ^ data.getInt32(at, true), 0);
   for (; at < to; at += 1) value = (value >>> 8) ^ (TABLE[(value ^ data.getUint8(at)) & 0xff] ?? 0);
   return value;
 }
