@@ -292,10 +292,16 @@ function listProxyNames(view: ClusterView): readonly string[] {
   ];
 }
 
+const ASSIGNMENTS = new WeakMap<ClusterView, Map<string, Assignment>>();
+
 /** Looks up an assignment by server name. Returns null for a server that is not a member. */
 export function findAssignment(view: ClusterView | null, name: string): Assignment | null {
   const server = view?.servers.find((each) => each.name === name);
-  return view === null || server === undefined ? null : buildAssignment(view, server);
+  if (view === null || server === undefined) return null;
+  const built = ASSIGNMENTS.get(view) ?? new Map<string, Assignment>();
+  const assignment = built.get(name) ?? buildAssignment(view, server);
+  ASSIGNMENTS.set(view, built.set(name, assignment));
+  return assignment;
 }
 
 /**

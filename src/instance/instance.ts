@@ -54,23 +54,18 @@ const URGENT_POLL_MS = 5;
  */
 const SHUTDOWN_PREPARATION_SHARE = 0.25;
 const SHUTDOWN_PREPARATION_MIN_MS = 15_000;
-const VOLATILE_SPACE_FIELDS: readonly string[] = ['freeBytes', 'fullInMs'];
-/** Report fields that change with every WAL file. */
-const VOLATILE_ARCHIVE_FIELDS: readonly string[] = [
-  'last',
-  'waiting',
-  'forMs',
-  'pausedLeftMs',
-  'window',
-  'behindMs',
-];
+const ROUTINE_FIELDS = new Set([
+  ...['lsn', 'sentLsn', 'upstreamLsn', 'promiseLeftMs', 'freeBytes', 'fullInMs', 'workers'],
+  // These change with every WAL file.
+  ...['last', 'waiting', 'forMs', 'pausedLeftMs', 'window', 'behindMs', 'remote'],
+]);
+const REPLICATION_FIELDS = new Set(['flushedLsn', 'replayedLsn', 'receivedLsn']);
 
 /**
  * Identifies report fields that change constantly but do not affect role changes. Changes to these
  * fields do not trigger an immediate heartbeat.
  */
-const isRoutine = (field: string): boolean =>
-  field === 'workers' || field === 'remote' || field.endsWith('AgeMs');
+const isRoutine = (field: string): boolean => ROUTINE_FIELDS.has(field) || field.endsWith('AgeMs');
 
 /** Actions that abort any running restore drill or preview, which could otherwise delay them. */
 const PREEMPTING_ACTIONS: Readonly<Partial<Record<InstanceAction['kind'], string>>> = {
@@ -413,31 +408,10 @@ export class Instance {
    * they are included only during a role change.
    */
   #fingerprint(snapshot: Omit<Report, 'sequence'>): string {
-    const { postgres } = snapshot;
     const isUrgent = (this.#state.values.assignment?.reportEveryMs ?? Infinity) < URGENT_REPORT_MS;
-    const positions: readonly string[] = isUrgent
-      ? [
-          'lsn',
-          'sentLsn',
-          'upstreamLsn',
-          'promiseLeftMs',
-          ...VOLATILE_SPACE_FIELDS,
-          ...VOLATILE_ARCHIVE_FIELDS,
-        ]
-      : [
-          'lsn',
-          'sentLsn',
-          'flushedLsn',
-          'replayedLsn',
-          'receivedLsn',
-          'upstreamLsn',
-          'promiseLeftMs',
-          ...VOLATILE_SPACE_FIELDS,
-          ...VOLATILE_ARCHIVE_FIELDS,
-        ];
-    const hide = (name: string, value: unknown): unknown =>
-      positions.includes(name) || isRoutine(name) ? undefined : value;
-    return JSON.stringify({ ...snapshot, postgres }, hide);
+    return JSON.stringify(snapshot, (name, value: unknown) =>
+      isRoutine(name) || (!isUrgent && REPLICATION_FIELDS.has(name)) ? undefined : value,
+    );
   }
 
   #createLifecyclePorts(): LifecyclePorts {

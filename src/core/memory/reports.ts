@@ -59,7 +59,22 @@ export function recordReportSequence(
   return { ...before, sequences: { ...before.sequences, [start]: sequence } };
 }
 
-const VOLATILE_FIELDS: readonly string[] = [
+/**
+ * Whether a server's report changed only in durations and sizes, as it does every second under load.
+ * Such a report is as readable as the one before.
+ */
+export function hasOnlyNewMeasurements(
+  before: TrackedReports,
+  after: TrackedReports,
+  server: string,
+): boolean {
+  const [first, second] = [before, after].map(({ settled }) =>
+    settled[server]?.replaceAll(/(Ms|Bytes)":[\d.]+/g, '$1":0'),
+  );
+  return first === second;
+}
+
+const VOLATILE_FIELDS = new Set([
   'activity',
   'freeBytes',
   'fullInMs',
@@ -74,7 +89,8 @@ const VOLATILE_FIELDS: readonly string[] = [
   'writeDelayMs',
   'flushDelayMs',
   'replayDelayMs',
-];
+]);
+const VOLATILE_SUFFIX = /([Ll]sn|AgeMs)$/;
 
 /**
  * Serializes a report without the fields that change constantly, such as LSNs, free space, timers
@@ -82,8 +98,6 @@ const VOLATILE_FIELDS: readonly string[] = [
  */
 function serializeStableFields(report: Report): string {
   return JSON.stringify({ ...report, sequence: 0 }, (name, value: unknown) =>
-    name.toLowerCase().endsWith('lsn') || name.endsWith('AgeMs') || VOLATILE_FIELDS.includes(name)
-      ? undefined
-      : value,
+    VOLATILE_FIELDS.has(name) || VOLATILE_SUFFIX.test(name) ? undefined : value,
   );
 }

@@ -15,6 +15,7 @@ import { validateInstanceReport } from './validate-report';
 import { AssignmentWatchers } from './watchers';
 import { selectProgressMarkersToSend } from '../../core/rollback/ledger';
 import { describeStoredOffSite } from '../../core/remote/status';
+import { hasOnlyNewMeasurements } from '../../core/memory/reports';
 
 export interface HeartbeatHandlerPorts {
   readonly cluster: string;
@@ -49,15 +50,13 @@ export class HeartbeatHandler {
 
   /** Processes a report and returns the response, or null if the server is unknown. */
   report(report: Report): HeartbeatResponse | null {
-    const { memory } = this.#ports;
-    const outcome = this.#storeReport(report);
-    const view = memory.view();
+    const { outcome, view } = this.#storeReport(report);
     const assignment = findAssignment(view, report.server);
     if (view === null || assignment === null) return null;
     const leaseMs = outcome === 'repeated' ? null : this.#lease(view, report, assignment);
     const isAwaited = outcome === 'same' && view.state.change !== null;
     if (outcome === 'news' || isAwaited) {
-      this.wake();
+      this.#wakeFor(view);
       this.#ports.onSignificantReport();
     }
     return this.#buildResponse(view, assignment, leaseMs);
@@ -112,16 +111,22 @@ export class HeartbeatHandler {
    * discarded. `same` means that at most the WAL positions changed, and `news` means that something
    * else changed.
    */
-  #storeReport(report: Report): 'repeated' | 'same' | 'news' {
+  #storeReport(report: Report): {
+    outcome: 'repeated' | 'same' | 'news';
+    view: ClusterView | null;
+  } {
     const { memory } = this.#ports;
     const { reports } = memory.current;
     const candidate = this.#prepareUpdate(report);
     const next = candidate.memory.reports;
-    if (next === reports) return 'repeated';
+    if (next === reports) return { outcome: 'repeated', view: memory.view() };
     const isNews = next.news !== reports.news;
-    if (isNews) this.#validateReport(report, memory.view(candidate.memory));
+    const view = memory.view(candidate.memory);
+    if (isNews && !hasOnlyNewMeasurements(reports, next, report.server)) {
+      this.#validateReport(report, view);
+    }
     memory.commit(candidate);
-    return isNews ? 'news' : 'same';
+    return { outcome: isNews ? 'news' : 'same', view };
   }
 
   #prepareUpdate(report: Report): PendingObservationUpdate {
@@ -192,8 +197,10 @@ export class HeartbeatHandler {
 
   /** Completes the long polls of servers whose assignments have changed. */
   wake(): void {
-    if (this.#watchers.isEmpty) return;
-    const view = this.#ports.memory.view();
+    if (!this.#watchers.isEmpty) this.#wakeFor(this.#ports.memory.view());
+  }
+
+  #wakeFor(view: ClusterView | null): void {
     this.#watchers.wake((server) => {
       const assignment = findAssignment(view, server);
       return assignment === null ? null : assignmentDigest(assignment);
