@@ -6,6 +6,7 @@ import { ENDPOINT_GRACE_MS } from '../core/endpoint/status';
 import { type EndpointLoad, type EndpointStatus } from '../core/endpoint/types';
 import { errorMessage } from '../core/errors';
 import { type EndpointProgram } from './program';
+import { alignDelay } from '../adapters/align-delay';
 
 type MonitoredProgram = Pick<
   EndpointProgram,
@@ -30,7 +31,9 @@ export class StatusMonitor {
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       await this.measure();
-      await sleep(this.#program.measureEveryMs, undefined, { signal }).catch(ignoreAbortError);
+      await sleep(alignDelay(this.#program.measureEveryMs), undefined, { signal }).catch(
+        ignoreAbortError,
+      );
     }
   }
 

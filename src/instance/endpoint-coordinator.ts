@@ -16,6 +16,8 @@ import { type ServerRoutingReport } from '../core/endpoint/route';
 import { OperatingError } from '../core/errors';
 import { describeNeighbors, type EndpointAnnouncement } from '../core/endpoint/status';
 import { type EndpointStatus } from '../core/endpoint/types';
+import { LastResult } from '../core/last-result';
+import { alignDelay } from '../adapters/align-delay';
 
 /**
  * The long-poll timeout. An endpoint receives a response from each running server at least this
@@ -31,6 +33,8 @@ const DRAIN_TIMEOUT_MS = 1000;
 /** An endpoint confirms a route with its next poll, which follows within the long-poll timeout. */
 const CONFIRMATION_TIMEOUT_MS = 3000;
 const CONFIRMATION_POLL_MS = 20;
+
+const DIGESTS = new LastResult<string>();
 
 interface LastRequest {
   readonly atMs: number;
@@ -178,7 +182,9 @@ export class EndpointCoordinator implements EndpointRoutingPort {
       current === null
         ? null
         : { ...current, isEnding: current.isEnding || this.#pendingStops > 0 };
-    const digest = createHash('sha256').update(JSON.stringify(report)).digest('hex');
+    const digest = DIGESTS.get(this, report, () =>
+      createHash('sha256').update(JSON.stringify(report)).digest('hex'),
+    );
     return { report, digest };
   }
 
@@ -195,7 +201,7 @@ export class EndpointCoordinator implements EndpointRoutingPort {
         this.#waiting.delete(done);
         resolve();
       };
-      const timer = setTimeout(done, LONG_POLL_TIMEOUT_MS);
+      const timer = setTimeout(done, alignDelay(LONG_POLL_TIMEOUT_MS));
       signal.addEventListener('abort', done, { once: true });
       this.#waiting.add(done);
     });

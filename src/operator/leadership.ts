@@ -27,6 +27,7 @@ import { LEADER_RECORD_NAME } from '../core/names';
 import { type Clock, type Store, type StoredRecord } from '../core/ports';
 import { ignoreAbortError } from '../adapters/abort';
 import { type Resignation } from '../core/overlay/resignation';
+import { alignDelay } from '../adapters/align-delay';
 
 export interface LeaderElectionPorts {
   readonly store: Store;
@@ -173,7 +174,8 @@ export class LeaderElection {
       const startedMs = this.#nowMs();
       if (this.#wake.signal.aborted) this.#wake = new AbortController();
       await this.#runIteration();
-      const waitMs = Math.max(LOST_RACE_PAUSE_MS, startedMs + this.#intervalMs() - this.#nowMs());
+      const dueMs = startedMs + alignDelay(this.#intervalMs(), startedMs);
+      const waitMs = Math.max(LOST_RACE_PAUSE_MS, dueMs - this.#nowMs());
       await pause(waitMs, undefined, { signal: this.#wake.signal }).catch(ignoreAbortError);
     }
   }

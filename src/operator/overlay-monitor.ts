@@ -6,6 +6,7 @@ import { buildLinkReports, createLink, isBroken, isCutOff } from '../core/overla
 import { PROBE_INTERVAL_MS, recordProbe, SILENCE_MS } from '../core/overlay/links';
 import { type Link, type OperatorPeer, type OverlayView, type Probe } from '../core/overlay/links';
 import { type Clock } from '../core/ports';
+import { alignDelay } from '../adapters/align-delay';
 
 const LIST_EVERY_MS = 15_000;
 /** Operators are listed more often while one is silent, because it may have been replaced. */
@@ -47,8 +48,8 @@ export class OverlayMonitor {
   }
 
   start(): void {
-    this.#timer = setTimeout(() => this.start(), PROBE_INTERVAL_MS);
     const view = this.#view();
+    this.#timer = setTimeout(() => this.start(), alignDelay(PROBE_INTERVAL_MS, view.nowMs));
     const links = buildLinkReports(view);
     let isAnySilent = false;
     for (const { peer, last } of view.links) {
