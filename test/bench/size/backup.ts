@@ -9,6 +9,11 @@ import { type BackupTimes } from './backup-process';
 import { atMost, median, spread, type Row, type SizeOptions } from './results';
 import { ensureDaemon } from '../../lab/host-docker';
 
+function targetRatio(what: string, data: string): number {
+  if (what === 'restore from S3') return 1.5;
+  return what === 'verified local backup' && data === 'mixed' ? 0.6 : 1;
+}
+
 export async function* measureBackups({
   factors,
   n,
@@ -51,7 +56,7 @@ export async function* measureBackups({
           result: `${spread(pgswarm, 's', 1)}${comparison}`,
           ...(pgBackRest.length === 0
             ? {}
-            : atMost(what === 'restore from S3' ? 1.5 : 1, ratio, '× pgBackRest')),
+            : atMost(targetRatio(what, data), ratio, '× pgBackRest')),
         };
       }
     } finally {

@@ -1,6 +1,6 @@
 /**
  * Compares pgbench throughput with a plain streaming pair on the same nodes. The plain primary
- * archives with zstd. Two variants of that pair show the cost of TLS and of a second archive.
+ * archives with zstd. Like pgswarm, the baseline also replicates over TLS and archives on the standby.
  */
 import { attempt, pause, run, waitFor } from '../../lab/shell';
 import { productImage } from '../../lab/images';
@@ -14,10 +14,10 @@ const WARM_UP_RUNS = 3;
 const PORT = 5602;
 const ARCHIVE_COMMAND = 'zstd -qf %p -o ../%f && sync ../%f';
 const NODES = ['n1', 'n2'] as const;
+const BASELINE = 'plain pair, with TLS and an archive on the standby';
 const VARIANTS = {
   'plain pair': { sslmode: 'disable', standbyArchive: 'true' },
-  'plain pair, replication over TLS': { sslmode: 'require', standbyArchive: 'true' },
-  'plain pair, archive on the standby too': { sslmode: 'disable', standbyArchive: ARCHIVE_COMMAND },
+  [BASELINE]: { sslmode: 'require', standbyArchive: ARCHIVE_COMMAND },
 } as const;
 
 export async function* measureThroughput({ lab, n }: SizeOptions): AsyncIterable<Row> {
@@ -70,7 +70,7 @@ function* report(
   rates: ReadonlyMap<string, readonly number[]>,
   cpuMs: ReadonlyMap<string, number>,
 ): Iterable<Row> {
-  const baseline = rates.get('plain pair') ?? [];
+  const baseline = rates.get(BASELINE) ?? [];
   for (const [name, values] of rates) {
     // Compare within each round, because the rate drifts as the tables age.
     const percent = median(values.map((value, round) => (100 * value) / (baseline[round] ?? NaN)));
