@@ -14,6 +14,8 @@ export interface VolumeMeasurement {
   readonly freeBytes: number;
   /** Growth rate of the used space; null if unknown. */
   readonly bytesPerSecond: number | null;
+  /** The rate for the forecast, which excludes short bursts. Defaults to `bytesPerSecond`. */
+  readonly trendBytesPerSecond?: number;
 }
 
 const MEGABYTE = 1024 * 1024;
@@ -55,7 +57,8 @@ export function classifyVolumeSpace(
   const { sizeBytes, freeBytes, bytesPerSecond } = measurement;
   const growth = bytesPerSecond ?? 0;
   const isNearlyEmpty = previousStage === 'ample' && freeBytes > NEARLY_EMPTY_FRACTION * sizeBytes;
-  const fullInMs = growth > 0 && !isNearlyEmpty ? Math.round((freeBytes * 1000) / growth) : null;
+  const trend = measurement.trendBytesPerSecond ?? growth;
+  const fullInMs = trend > 0 && !isNearlyEmpty ? Math.round((freeBytes * 1000) / trend) : null;
   const limits = freeSpaceThresholds(sizeBytes);
   const lost = (growth * REACTION_MS) / 1000;
   const isIn = (stage: (typeof STAGES)[number]): boolean => {

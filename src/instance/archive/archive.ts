@@ -928,8 +928,9 @@ export class Archive implements WalRetentionPort {
     const nowMs = performance.now();
     this.#growth.addSample(sizeBytes - freeBytes, nowMs);
     const bytesPerSecond = this.#growth.bytesPerSecond(nowMs);
+    const trendBytesPerSecond = this.#growth.trendBytesPerSecond(freeBytes);
     return classifyVolumeSpace(
-      { sizeBytes, freeBytes, bytesPerSecond },
+      { sizeBytes, freeBytes, bytesPerSecond, trendBytesPerSecond },
       this.#space?.stage ?? 'ample',
     );
   }

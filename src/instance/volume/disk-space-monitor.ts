@@ -117,7 +117,17 @@ export class DiskSpaceMonitor implements Worker {
     const rates = [walPilingUp(), this.#growth.bytesPerSecond(nowMs)];
     const known = rates.filter((rate) => rate !== null);
     const bytesPerSecond = known.length === 0 ? null : Math.max(...known);
-    const measurement = { sizeBytes: blocks * bsize, freeBytes: bavail * bsize, bytesPerSecond };
+    const freeBytes = bavail * bsize;
+    const trendBytesPerSecond = Math.max(
+      walPilingUp() ?? 0,
+      this.#growth.trendBytesPerSecond(freeBytes),
+    );
+    const measurement = {
+      sizeBytes: blocks * bsize,
+      freeBytes,
+      bytesPerSecond,
+      trendBytesPerSecond,
+    };
     const before = this.#space?.stage ?? 'ample';
     this.#space = {
       ...classifyVolumeSpace(measurement, before),

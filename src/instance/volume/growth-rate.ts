@@ -17,6 +17,11 @@ const KNOWN_AFTER_MS = 10_000;
  */
 const EVERY_MS = 2_000;
 
+/** Growth counts as a trend if it occurs in each of this many parts of a period. */
+const TREND_PARTS = 3;
+/** A trend that is shorter than the window predicts at most this many times its own length. */
+const FORECAST_FACTOR = 10;
+
 interface Sample {
   readonly atMs: number;
   readonly bytes: number;
@@ -54,5 +59,30 @@ export class GrowthRateEstimator {
     const passedMs = nowMs - first.atMs;
     if (passedMs < this.#minObservationMs) return null;
     return Math.max(0, ((this.#last.bytes - first.bytes) * 1000) / passedMs);
+  }
+
+  /**
+   * Returns the rate of the growth that has lasted long enough to predict when `freeBytes` run out, or
+   * 0 if there is none. The sooner that would happen, the shorter the period that suffices.
+   */
+  trendBytesPerSecond(freeBytes: number): number {
+    let trend = this.#lowestRate(this.#windowMs);
+    for (let periodMs = this.#minObservationMs; periodMs < this.#windowMs; periodMs *= 2) {
+      const rate = this.#lowestRate(periodMs);
+      if ((rate * periodMs * FORECAST_FACTOR) / 1000 > freeBytes) trend = Math.max(trend, rate);
+    }
+    return trend;
+  }
+
+  #lowestRate(periodMs: number): number {
+    const endMs = this.#samples.at(-1)?.atMs ?? 0;
+    const before = (parts: number): Sample | undefined =>
+      this.#samples.findLast(({ atMs }) => atMs <= endMs - (parts * periodMs) / TREND_PARTS);
+    const rates = Array.from({ length: TREND_PARTS }, (_, part) => {
+      const [from, to] = [before(part + 1), before(part)];
+      if (from === undefined || to === undefined || to.bytes <= from.bytes) return 0;
+      return ((to.bytes - from.bytes) * 1000) / (to.atMs - from.atMs);
+    });
+    return Math.min(...rates);
   }
 }
