@@ -287,6 +287,8 @@ export interface SyncReplicationState {
   readonly barrier: Lsn | null;
   /** Set while `wanted` has applied to every commit of a promoted primary. */
   readonly isInitial?: true;
+  /** Replaces `isInitial` if `wanted` changes before the first guarantee. It has every commit of this term. */
+  readonly termHolders?: SyncStandbySet;
 }
 
 export interface ContractHandshake {

@@ -596,3 +596,39 @@ const allSubsets = (names: readonly string[]): readonly (readonly string[])[] =>
     (subsets, name) => subsets.flatMap((subset) => [subset, [...subset, name]]),
     [[]],
   );
+
+describe('a change of the synchronous standbys before the first guarantee of a term', () => {
+  const [both, one] = [
+    { number: 2, names: ['pg2', 'pg3'] },
+    { number: 1, names: ['pg3'] },
+  ];
+  const observed = {
+    syncNames: 'ANY 2 ("pg2", "pg3")',
+    isSyncInForce: true,
+    timeline: 2,
+    lsn: '0/3000000',
+    standbys: [],
+  };
+  const fresh = { wanted: both, guaranteed: null, barrier: null };
+
+  it('keeps track of the standbys that have the commits of the term', () => {
+    const next = { ...fresh, wanted: one, termHolders: { number: 1, names: ['pg2', 'pg3'] } };
+    for (const sync of [
+      { ...fresh, isInitial: true as const },
+      { ...next, wanted: both },
+    ]) {
+      expect(nextSyncStep(sync, one, observed)).to.deep.equal({ kind: 'change', next });
+      expect(nextSyncStep(sync, null, observed)).to.deep.equal({
+        kind: 'change',
+        next: { ...fresh, wanted: null },
+      });
+    }
+  });
+
+  it('claims nothing if the term has had asynchronous commits', () => {
+    expect(nextSyncStep(fresh, one, observed)).to.deep.equal({
+      kind: 'change',
+      next: { ...fresh, wanted: one },
+    });
+  });
+});

@@ -7,6 +7,7 @@ import { type AssignedTask } from '../protocol';
 import { type WalPosition } from '../replication/types';
 import { type ClusterView, type ServerView } from '../situation';
 import { type ClusterState, type PendingPromotion, type RoleChange } from '../state';
+import { coversOnlyThisTerm } from '../replication/sync';
 
 /** After this long, the old primary prepares to take over again. */
 const PROMOTION_OVERDUE_MS = 5_000;
@@ -21,8 +22,7 @@ export const findPendingPromotion = ({
 /** The start of the term also matters after the promotion, until the synchronous standbys have followed it. */
 export function findTermStart(state: ClusterState): PendingPromotion | null {
   const { promotion, term, sync } = state;
-  const isUnfollowed =
-    promotion?.term === term && sync.isInitial === true && sync.guaranteed === null;
+  const isUnfollowed = promotion?.term === term && coversOnlyThisTerm(sync);
   return isUnfollowed ? promotion : findPendingPromotion(state);
 }
 

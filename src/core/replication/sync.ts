@@ -58,13 +58,13 @@ export function describeSyncSet(set: SyncStandbySet | null): string {
   return number >= names.length ? names.join(' and ') : `${number} of ${names.join(', ')}`;
 }
 
-/** Whether the server is listed in `sync.wanted` or `sync.guaranteed`. */
+/** Whether commits wait for the server, or a failover may depend on it. */
 export const isInSyncSet = (state: ClusterState, server: string): boolean =>
   listSyncSetMembers(state).includes(server);
 
-/** Returns the names of all servers in `sync.wanted` and `sync.guaranteed`. */
+/** Returns the names of all servers in `sync.wanted` and of the holders of commits. */
 export const listSyncSetMembers = ({ sync }: ClusterState): readonly string[] =>
-  [sync.wanted, sync.guaranteed].flatMap((set) => set?.names ?? []);
+  [sync.wanted, getCommitHolders(sync)].flatMap((set) => set?.names ?? []);
 
 // ── failover ─────────────────────────────────────────────────────────────────────────────────
 
@@ -76,8 +76,13 @@ export const getCommitHolders = ({
   guaranteed,
   wanted,
   isInitial,
+  termHolders,
 }: SyncReplicationState): SyncStandbySet | null =>
-  guaranteed ?? (isInitial === true ? wanted : null);
+  guaranteed ?? termHolders ?? (isInitial === true ? wanted : null);
+
+/** Whether synchronous standbys are known to have the commits of this term, but not yet the earlier ones. */
+export const coversOnlyThisTerm = (sync: SyncReplicationState): boolean =>
+  sync.guaranteed === null && getCommitHolders(sync) !== null;
 
 export interface FailoverQuorum {
   readonly isMet: boolean;
@@ -291,7 +296,7 @@ export function nextSyncStep(
   const { wanted, guaranteed, barrier } = sync;
   if (observed.syncNames !== renderSynchronousStandbyNames(wanted)) return { kind: 'await-reload' };
   if (!isSameSyncSet(target, wanted)) {
-    return { kind: 'change', next: transitionalSyncState(target, guaranteed) };
+    return { kind: 'change', next: transitionalSyncState(target, sync) };
   }
   if (wanted === null || isSameSyncSet(wanted, guaranteed)) return { kind: 'steady' };
   if (barrier === null) {
@@ -330,10 +335,13 @@ export const initialSyncState = (wanted: SyncStandbySet | null): SyncReplication
 
 function transitionalSyncState(
   target: SyncStandbySet | null,
-  guaranteed: SyncStandbySet | null,
+  sync: SyncReplicationState,
 ): SyncReplicationState {
-  if (target === null || guaranteed === null) return initialSyncState(target);
-  const names = [...new Set([...guaranteed.names, ...target.names])].sort();
-  const number = Math.min(guaranteed.number, target.number);
-  return { wanted: target, guaranteed: { number, names }, barrier: null };
+  const holders = getCommitHolders(sync);
+  if (target === null || holders === null) return initialSyncState(target);
+  const names = [...new Set([...holders.names, ...target.names])].sort();
+  const union = { number: Math.min(holders.number, target.number), names };
+  return sync.guaranteed === null
+    ? { ...initialSyncState(target), termHolders: union }
+    : { ...initialSyncState(target), guaranteed: union };
 }

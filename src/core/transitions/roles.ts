@@ -8,7 +8,7 @@
 import { combineContracts, getContractHandshake, isSameLeaseContract } from '../failover/contract';
 import { markImportAfterFailover } from '../import/task';
 import { type LeaseContract, type VolumeTag } from '../protocol';
-import { getCommitHolders } from '../replication/sync';
+import { coversOnlyThisTerm, getCommitHolders } from '../replication/sync';
 import {
   MAX_STORED_EVENTS,
   type ClusterEvent,
@@ -350,7 +350,7 @@ export function clearPrimaryOverride(state: ClusterState): ClusterState {
 
 export function recordTimeline(state: ClusterState, timeline: number): ClusterState {
   const { promotion: _, ...rest } = state;
-  return { ...(state.sync.isInitial === true ? state : rest), timeline };
+  return { ...(coversOnlyThisTerm(state.sync) ? state : rest), timeline };
 }
 
 /**

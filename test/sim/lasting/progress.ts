@@ -213,6 +213,7 @@ function haveQuorums({ contract, sync, change }: ClusterState, names: readonly s
   if (sync.wanted === null) return true;
   const set =
     sync.guaranteed ??
+    sync.termHolders ??
     (change?.phase === 'promoting' || sync.isInitial === true ? sync.wanted : null);
   return set !== null && set.names.filter((name) => !names.includes(name)).length < set.number;
 }
