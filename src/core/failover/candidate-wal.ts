@@ -211,17 +211,17 @@ export function findAcknowledgedEnd(
   answers: readonly FailoverCandidate[],
   state: ClusterState,
 ): WalPosition | undefined {
-  const { guaranteed } = state.sync;
-  if (guaranteed === null || findTermStart(state) !== null) return undefined;
-  const holders = answers.filter(
-    (each) => each !== chosen && guaranteed.names.includes(each.server.name),
-  );
+  const set = getCommitHolders(state.sync);
+  if (set === null) return undefined;
+  const holders = answers.filter((each) => each !== chosen && set.names.includes(each.server.name));
   const positions = holders.map(positionOf).toSorted(byTimelineThenLsn);
   const isProven =
+    holders.some((each) => hasStartOfTerm(each, state)) &&
     checkFailoverQuorum(
-      guaranteed,
+      set,
       holders.map(({ server }) => server.name),
-    ).isMet && positions.every(({ timeline }) => timeline === positionOf(chosen).timeline);
+    ).isMet &&
+    positions.every(({ timeline }) => timeline === positionOf(chosen).timeline);
   const end = positions.at(-1);
   return isProven && end !== undefined && byTimelineThenLsn(end, positionOf(chosen)) < 0
     ? end
