@@ -25,11 +25,8 @@ describe('clusters whose faults stay in place', () => {
     [510209, 'move the leadership away from an isolated primary that cannot start'],
     [510221, 'ignore the abandoned WAL of a former primary'],
     [600630, 'move the leadership away from an operator that reaches too few peers'],
-    [
-      623779,
-      630287,
-      'replace an isolated primary in time although the leadership returns to its node',
-    ],
+    [623779, 'replace an isolated primary in time although the leadership returns to its node'],
+    [630287, 'replace a former primary that is chosen again and cannot start'],
     [530688, 'name the forced promotion while isolated operators take turns'],
     [531382, 'keep the commits of an asynchronous successor that wrote without an operator'],
     [532064, 'resume writes with the advised durability if no standby is reachable'],
