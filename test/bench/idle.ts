@@ -28,7 +28,7 @@ export interface Idle {
   readonly processorPercent: number;
 }
 
-/** A container, with a function that runs a command in it as root and returns the output. */
+/** A container, with a function that runs a command as root or as the owner of its processes. */
 export interface Host {
   readonly node: string;
   readonly run: (command: readonly string[]) => Promise<string>;

@@ -82,7 +82,7 @@ export class PeerPair {
   }
 
   get host(): Host {
-    const exec = ['exec', '--privileged', '--user', 'root', this.#container];
+    const exec = ['exec', this.#container];
     return {
       node: this.#container,
       run: (command) => docker(this.#place.daemon, [...exec, ...command]),
