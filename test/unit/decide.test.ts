@@ -1143,6 +1143,29 @@ const CASES: readonly Case[] = [
     rule: 'rehearsal-begin',
     because: /pg1 is available to run a preview/,
   })),
+  ...[
+    { server: 'pg2', problem: null, next: 'pg3' },
+    { server: 'pg3', problem: null, next: 'pg2' },
+    { server: 'pg3', problem: UNPROVEN.problem, next: 'pg3' },
+    { server: 'removed', problem: UNPROVEN.problem, next: 'pg2' },
+  ].map(({ server, problem, next }) => ({
+    name: `a drill runs on ${next} after a ${problem === null ? 'success' : 'failure'} on ${server}`,
+    situation: withState(
+      running({
+        servers: [1, 2, 3].map((n) => ({
+          name: `pg${n}`,
+          node: { hostname: `n${n}` },
+          port: 5432,
+        })),
+      }),
+      {
+        rehearsal: { request: DRILL, begun: null },
+        lastDrill: { ...UNPROVEN, id: 'r1', server, problem, at: pair.now },
+      },
+    ),
+    rule: 'rehearsal-begin',
+    because: new RegExp(`${next} is available to run a restore drill`),
+  })),
   {
     name: 'a drill runs on the primary if the standby has no backups',
     situation: withReport(withState(pair, { rehearsal: { request: DRILL, begun: null } }), 'pg1', {

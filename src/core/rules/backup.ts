@@ -174,13 +174,14 @@ export function chooseBackupServer(
   view: ClusterView,
   wanted: ServerRequest,
   isPreferred: (server: ServerView) => boolean = () => true,
+  order: readonly ServerView[] = view.servers,
 ): ServerView | null {
   if (wanted.server !== null) {
     const named = view.servers.find(({ name }) => name === wanted.server);
     return named !== undefined && canTakeBackup(named, view) ? named : null;
   }
   if (wanted.method === 'dump') return view.primary?.asPrimary == null ? null : view.primary;
-  const all = view.servers.filter(
+  const all = order.filter(
     (server) =>
       canTakeBackup(server, view) &&
       !hasDelayedReplay(server.spec) &&

@@ -80,8 +80,11 @@ export const scratchRestoreRules: readonly Rule[] = [
       if (findOperationBlocker(view, 'drill') !== null) return null;
       const { request } = rehearsal;
       const { isRemote = false } = request;
-      const server = chooseBackupServer(view, request, (each) =>
-        isRemote ? supportsOffSiteDrills(each) : hasBackup(each, request),
+      const server = chooseBackupServer(
+        view,
+        request,
+        (each) => (isRemote ? supportsOffSiteDrills(each) : hasBackup(each, request)),
+        request.kind === 'drill' && !isRemote ? orderForDrill(view) : view.servers,
       );
       if (server === null || (isRemote && !supportsOffSiteDrills(server))) return null;
       return { server, order: orderFor(view, rehearsal) };
@@ -126,6 +129,16 @@ export const scratchRestoreRules: readonly Rule[] = [
     }),
   }),
 ];
+
+/**
+ * A drill tests one archive, so the servers take turns. A server keeps its turn after a failure,
+ * because a success elsewhere would clear the condition without showing that the archive is usable.
+ */
+function orderForDrill({ servers, state: { lastDrill } }: ClusterView): readonly ServerView[] {
+  const last = servers.findIndex(({ name }) => name === lastDrill?.server);
+  const next = last >= 0 && lastDrill?.problem !== null ? last : last + 1;
+  return [...servers.slice(next), ...servers.slice(0, next)];
+}
 
 /**
  * Whether the server has a physical backup that precedes the recovery target. A server that has
