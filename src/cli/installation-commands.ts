@@ -181,6 +181,7 @@ const addInstallOptions = (install: Command): Command =>
     )
     .option('--page [PORT]', 'enable the web UI; default port 7780', parsePortOption)
     .option('--no-page', 'disable the web UI')
+    .option('--revoke-page-links', 'revoke all links and sessions of the web UI')
     .option('--notify <SECRET>', 'send notifications to the URLs in this Docker secret')
     .option('--no-notify', 'stop sending notifications')
     .option('--git <REPOSITORY>', 'apply the cluster files in this Git repository')

@@ -9,7 +9,7 @@ import { runCli } from '../../src/cli/main';
 import { type SwarmConnection } from '../../src/cli/ports';
 import { version } from '../../src/adapters/version';
 import { formatLocalImageName } from '../../src/core/swarm/image-name';
-import { type ServiceSpec } from '../../src/core/installation/service-spec';
+import { getEnvVariable, type ServiceSpec } from '../../src/core/installation/service-spec';
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { DockerService, emptySwarm } from '../support/docker-service';
@@ -92,6 +92,15 @@ describe('pgswarm install and upgrade', () => {
     docker.requests.length = 0;
     expect(await pgswarm('install')).to.match(/^0: .*No changes were made[^]*port 8080[^]*debug/);
     expect(calls()).to.deep.equal([]);
+  });
+
+  it('changes the salt of the web UI only on request', async () => {
+    const salts = [];
+    for (const option of ['--page', '--revoke-page-links', '--page', '--revoke-page-links']) {
+      await pgswarm(`install ${option}`);
+      salts.push(getEnvVariable(docker.spec!, 'PGSWARM_PAGE_SALT'));
+    }
+    expect(salts.map((salt, _, all) => all.indexOf(salt))).to.deep.equal([0, 1, 1, 3]);
   });
 
   it('retries after a concurrent service update', async () => {

@@ -1,4 +1,5 @@
 /** `pgswarm install` and `pgswarm upgrade`: create or update the operator service. */
+import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { ANONYMOUS_REGISTRY_AUTH } from '../../adapters/registry-credentials';
 import { errorMessage, OperatingError } from '../../core/errors';
@@ -49,6 +50,7 @@ import { collectDiagnostics, formatDoctorFindings } from './doctor';
 export interface InstallOptions extends Omit<InstallationOptions, 'image'>, MissingImageOptions {
   readonly image?: string;
   readonly mtu?: number;
+  readonly revokePageLinks?: boolean;
   readonly wait: number;
 }
 
@@ -58,7 +60,7 @@ export interface UpgradeOptions extends MissingImageOptions {
 }
 
 export async function runInstall(ports: CliPorts, options: InstallOptions): Promise<ExitCode> {
-  const { image, mtu: chosenMtu, wait, build = false, to, ...choices } = options;
+  const { image, mtu: chosenMtu, wait, build = false, to, revokePageLinks, ...choices } = options;
   const { output } = ports;
   const isFirst = (await ports.connect().installation().service()) === null;
   const swarm = await collectDiagnostics(ports.connect());
@@ -71,7 +73,7 @@ export async function runInstall(ports: CliPorts, options: InstallOptions): Prom
   }
   const deployed = await deployOperators(ports, {
     name: image ?? null,
-    choices,
+    choices: revokePageLinks === true ? { ...choices, pageSalt: randomUUID() } : choices,
     wait,
     ...(mtu === undefined ? {} : { mtu }),
   });
