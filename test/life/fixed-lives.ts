@@ -57,6 +57,12 @@ const HUNTS: readonly FixedLife[] = [
     'lose-tail.2 lose-tail.1 lose-tail.5',
   ),
   found(
+    'login-trigger',
+    'a login trigger would write during pg_upgrade',
+    '2,17,required,none,none',
+    'upgrade.1',
+  ),
+  found(
     'lost-data',
     'a single server loses its volumes',
     SINGLE,

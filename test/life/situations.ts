@@ -37,6 +37,7 @@ export const SITUATIONS = [
   'a damaged backup',
   'an accepted upgrade',
   'an undone upgrade',
+  'an upgrade with a login trigger',
   'a restore of a primary that cannot start',
   'a restore after damage',
   'a restore to latest in place',

@@ -5,6 +5,11 @@ import {
   planStandbyLinks,
 } from '../../src/core/major-upgrade/relation-files';
 import { listChangedFeatures } from '../../src/core/major-upgrade/release-steps';
+import {
+  buildUpgradeSessionOptions,
+  OLD_SERVER_OPTIONS,
+  renderUpgradeSettings,
+} from '../../src/core/major-upgrade/settings';
 
 describe('the files of an upgraded standby', () => {
   const [OLD, NEW] = ['pg_tblspc/9/PG_17_1/5/16500', 'pg_tblspc/9/PG_18_2/5/16500'];
@@ -25,6 +30,15 @@ describe('the files of an upgraded standby', () => {
     }));
     expect(divideUpgradedEntries(entries)).to.deep.equal({ copied, relations });
     expect(listFileNumbers([...linked, ...copied])).to.deep.equal([16_400, 16_500, 16_600]);
+  });
+
+  it("match the primary's, because no worker or trigger runs during pg_upgrade", () => {
+    expect(OLD_SERVER_OPTIONS).to.include('-c max_worker_processes=0');
+    expect(renderUpgradeSettings({ max_worker_processes: '16' })).to.include(
+      "max_worker_processes = '0'",
+    );
+    expect(buildUpgradeSessionOptions(17)).to.include('-c event_triggers=off');
+    expect(buildUpgradeSessionOptions(16)).not.to.include('event_triggers');
   });
 
   it("are linked with the standby's own forks and segments", () => {

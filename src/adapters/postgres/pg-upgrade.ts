@@ -5,11 +5,11 @@ import { basename, join } from 'node:path';
 import { errorMessage, OperatingError } from '../../core/errors';
 import {
   buildInitdbOptions,
+  buildUpgradeSessionOptions,
   OLD_SERVER_OPTIONS,
   renderUpgradeSettings,
 } from '../../core/major-upgrade/settings';
 import { type UpgradeTarget } from '../../core/major-upgrade/types';
-import { buildSessionOptions } from '../../core/postgres/session';
 import { MAIN_CONFIG_FILE } from '../../core/postgres/settings';
 import { fallbackIfNotFound } from '../files/missing';
 import { writeFileDurably } from './durable-files';
@@ -80,8 +80,7 @@ async function run(
     ...['--username=postgres', `--jobs=${Math.min(availableParallelism(), MAX_JOBS)}`],
     ...[`--${method}`, ...more],
   ];
-  // Per-role and per-database settings, such as statement_timeout, must not affect the upgrade.
-  const variables = { PGOPTIONS: buildSessionOptions('user', old.version) };
+  const variables = { PGOPTIONS: buildUpgradeSessionOptions(old.version) };
   try {
     await runProgram('env', command, { binDirectory: '', signal, variables, omitted: NOTICE_LINE });
   } catch (error) {

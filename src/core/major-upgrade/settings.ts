@@ -1,5 +1,5 @@
 /** The settings of the temporary servers that pg_upgrade starts. */
-import { withoutSchedulers } from '../import/settings';
+import { buildSessionOptions, EVENT_TRIGGERS_SETTING_SINCE } from '../postgres/session';
 import { renderParameterLines } from '../postgres/settings';
 
 type Parameters = Readonly<Record<string, string>>;
@@ -14,15 +14,28 @@ const SCHEMA_PARAMETERS: readonly string[] = [
   'max_wal_senders',
   'max_locks_per_transaction',
   'max_prepared_transactions',
-  'max_worker_processes',
 ];
+
+/**
+ * Nothing may write to a table while pg_upgrade runs. The change would not reach the files that the
+ * standbys link, and pg_upgrade has already read the next transaction ID.
+ */
+const WITHOUT_WORKERS = { max_worker_processes: '0', max_logical_replication_workers: '0' };
+
+/** Disables login triggers for the same reason, and overrides settings such as `statement_timeout`. */
+export const buildUpgradeSessionOptions = (from: number): string =>
+  buildSessionOptions(
+    'user',
+    from,
+    from >= EVENT_TRIGGERS_SETTING_SINCE ? { event_triggers: 'off' } : {},
+  );
 
 /** Renders `postgresql.conf` for a data directory that only pg_upgrade uses. */
 export function renderUpgradeSettings(user: Parameters, more: Parameters = {}): string {
-  const needed = Object.entries(withoutSchedulers(user)).filter(
+  const needed = Object.entries(user).filter(
     ([name]) => SCHEMA_PARAMETERS.includes(name) || name.includes('.'),
   );
-  const fixed = { jit: 'off', lc_messages: 'C', max_logical_replication_workers: '0' };
+  const fixed = { jit: 'off', lc_messages: 'C', ...WITHOUT_WORKERS };
   return `${renderParameterLines({ ...Object.fromEntries(needed), ...fixed, ...more }).join('\n')}\n`;
 }
 
@@ -35,8 +48,7 @@ export const OLD_SERVER_OPTIONS = [
   "-c archive_command=''",
   "-c synchronous_standby_names=''",
   '-c max_slot_wal_keep_size=-1',
-  '-c max_logical_replication_workers=0',
-  '-c cron.launch_active_jobs=off',
+  ...Object.entries(WITHOUT_WORKERS).map(([name, value]) => `-c ${name}=${value}`),
 ].join(' ');
 
 /** Returns the initdb options that match the old server, given its pg_controldata output. */

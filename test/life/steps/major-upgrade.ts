@@ -5,6 +5,7 @@ import { document, Difference, WAIT, type Life } from '../life';
 import { type Point } from '../model/model';
 import { CLUSTER } from '../place/place';
 import { settle } from '../settle';
+import { beginAudit, checkAudit } from './login-audit';
 import { mark } from './marks';
 import { untilCopied } from './restores';
 import { ordinarily, type Verb } from './verb';
@@ -21,6 +22,8 @@ async function upgrade(life: Life, random: Random): Promise<void> {
     await place.sessions.close();
     await life.type('major-upgrade', CLUSTER, '--yes', ...options, ...WAIT);
   };
+  const isAudited = random.fork('audit').chance(0.5);
+  if (isAudited) await beginAudit(life);
   const more = { ...before.more, image: 'pgswarm:both' };
   life.wanted = { ...before, primary, version: 18, more };
   await place.sessions.close();
@@ -28,6 +31,7 @@ async function upgrade(life: Life, random: Random): Promise<void> {
   if (code !== 0) throw new Difference(`the rehearsal of the upgrade failed:\n${text}`);
   await run();
   await settle(life);
+  if (isAudited) await checkAudit(life);
   const { contents, points, abandoned = [], replaced = [] } = life.model;
   life.model = { ...life.model, points: [], abandoned: [] };
   const isAccepted = random.chance(0.5);
