@@ -9,6 +9,7 @@ import {
   nextCronOccurrence,
   validateCronExpression,
 } from '../../src/core/backup/schedule';
+import { selectReportedBackups } from '../../src/core/backup/backup';
 import { decide } from '../../src/core/decide';
 import { collectClusterSamples } from '../../src/core/metrics/cluster';
 import { recordBackupResult } from '../../src/core/transitions/backups';
@@ -17,8 +18,9 @@ import { type ScheduleSpec } from '../../src/core/spec/spec';
 import { type ClusterState } from '../../src/core/state';
 import { buildClusterStatus } from '../../src/core/status';
 import { buildClusterView } from '../../src/core/build-view';
-import { type BackupTask } from '../../src/core/backup/types';
+import { type BackupSummary, type BackupTask } from '../../src/core/backup/types';
 import { BACKUP } from '../support/healthy';
+import fc from '../support/properties';
 import {
   afterRecord,
   running,
@@ -350,6 +352,34 @@ describe('scheduled backups', () => {
     expect(isIncremental('2026-11-15T02:00:05.000Z')).to.equal(true);
     expect(isIncremental('2026-11-14T02:00:05.000Z')).to.equal(false);
     expect(isIncremental('2026-11-01T03:00:00.000Z', monthly)).to.equal(true);
+  });
+
+  it('start a new chain every week, however many backups the servers have', () => {
+    const due = dueWith(NIGHTLY);
+    const takenAgo = (hours: number, fields: Partial<BackupSummary>): BackupSummary => {
+      const startedAt = new Date(Date.parse(due.now) - hours * 3_600_000).toISOString();
+      return { ...BACKUP, id: startedAt, startedAt, ...fields };
+    };
+    const count = (max: number): fc.Arbitrary<number> => fc.integer({ min: 1, max });
+    fc.assert(
+      fc.property(count(400), count(400), count(100), (hours, increments, dumps) => {
+        const full = takenAgo(hours, {});
+        const since = (length: number, fields: Partial<BackupSummary>): BackupSummary[] =>
+          Array.from({ length }, (_, n) => takenAgo((hours * n) / length, fields));
+        const all = [
+          full,
+          ...since(increments, { parent: full.id }),
+          ...since(dumps, { method: 'dump' }),
+        ].toSorted((a, b) => a.id.localeCompare(b.id));
+        const isIncremental = (backups: readonly BackupSummary[]): unknown =>
+          stateOf(afterRecord(withReport(due, 'pg2', { backups }))).backup?.request.incremental;
+        const reported = selectReportedBackups(all);
+        expect(isIncremental(reported)).to.equal(hours < 7 * 24);
+        expect(reported.filter(({ method }) => method === 'dump')).to.have.length(dumps);
+        // Servers before 0.5.0 report only these.
+        if (hours >= 7 * 24) expect(isIncremental(all.slice(-50))).to.equal(false);
+      }),
+    );
   });
 
   it('wait for a running backup and then run in spec order', () => {

@@ -675,6 +675,19 @@ describe('commands', () => {
       expect(ran.text).to.include(`Loaded database app from backup ${id} on pg1.`);
     });
 
+    it("loads a dump that is too old for the primary's report", async () => {
+      const backups = Array.from({ length: 50 }, (_, n) => ({
+        ...DUMP,
+        id: `20261122T05${10 + n}00Z`,
+      }));
+      const ran = await type(
+        `load orders ${id} --yes`,
+        withReport(pair, 'pg1', { backups }),
+        ended(null),
+      );
+      expect(ran.text).to.include(`Loaded database app from backup ${id} on pg1.`);
+    });
+
     it('warns about omitted unlogged data, even with --yes', async () => {
       const load = async (dump: Partial<BackupSummary>): Promise<string> => {
         const snapshot = withReport(pair, 'pg1', { backups: [{ ...DUMP, id, ...dump }] });

@@ -1,5 +1,6 @@
 /** `pgswarm load`: loads a dump backup or a local file into the running primary. */
 import { existsSync } from 'node:fs';
+import { mayOmitDump } from '../../core/backup/backup';
 import {
   describeDumpLoad,
   describeLogicalReplicationLoadBlocker,
@@ -8,6 +9,7 @@ import {
 import { type DumpLoadRequest, type DumpLoadResult } from '../../core/backup/types';
 import { isBackupId } from '../../core/backup/names';
 import { describeOutdatedColumns } from '../../core/major-upgrade/recomputation';
+import { type ClusterView } from '../../core/situation';
 import { type Spec } from '../../core/spec/spec';
 import { type BackupStatus, type ClusterStatus } from '../../core/status';
 import { recordDumpLoadRequest } from '../../core/transitions/backups';
@@ -43,7 +45,7 @@ export async function run(
   if (options.owner === false) {
     throw createCommandError('MethodUnsuitable', '--no-owner applies only to files.');
   }
-  const dump = requireDump(status, backup, describeUnlistedBackups(view));
+  const dump = requireDump(status, backup, view);
   assertNoSubscriptions(spec, database);
   const replace = options.replace ?? false;
   const unloggedLoss = describeUnloggedDataLoss(dump, { database, replace });
@@ -83,10 +85,13 @@ export async function run(
 function requireDump(
   { cluster, backups, earlierBackups = [], primary }: ClusterStatus,
   id: string,
-  unlisted: string | null,
+  view: ClusterView,
 ): Pick<BackupStatus, 'id' | 'omittedUnlogged'> {
   const found = [...backups, ...earlierBackups].find((each) => each.id === id);
   if (found === undefined) {
+    // The primary refuses the load if it has no such dump.
+    if (isBackupId(id) && mayOmitDump(view.primary?.lastReport?.backups ?? [], id)) return { id };
+    const unlisted = describeUnlistedBackups(view);
     const missing = unlisted === null ? 'does not exist' : `was not found, but ${unlisted}`;
     const text = isBackupId(id)
       ? `Backup ${id} ${missing}. See: pgswarm backups ${cluster}`

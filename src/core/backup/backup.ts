@@ -24,3 +24,22 @@ export const summarizeBackup = (
   ...(backup.omittedUnlogged && { omittedUnlogged: backup.omittedUnlogged }),
   ...(backup.isUnverified === true ? { isUnverified: true } : {}),
 });
+
+const REPORTED_BACKUPS = { recent: 50, total: 200 };
+
+/**
+ * Limits the size of a report. Older incremental backups are omitted first, so that a frequent schedule
+ * does not hide the full backups and dumps. `backups` must be sorted oldest first.
+ */
+export const selectReportedBackups = (
+  backups: readonly BackupSummary[],
+): readonly BackupSummary[] =>
+  backups
+    .filter(
+      ({ parent }, index) => parent === null || index >= backups.length - REPORTED_BACKUPS.recent,
+    )
+    .slice(-REPORTED_BACKUPS.total);
+
+/** Whether a server may have a dump that is too old for its report. */
+export const mayOmitDump = (reported: readonly BackupSummary[], id: string): boolean =>
+  reported.length >= REPORTED_BACKUPS.recent && reported.every((each) => id < each.id);

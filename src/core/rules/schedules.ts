@@ -113,12 +113,13 @@ function needsNewChain({ incremental }: ScheduleSpec, view: ClusterView): boolea
     (each) => each.method === 'base' && !each.incremental && !each.suspend,
   );
   if (!incremental || hasFullSchedule) return false;
-  const startTimes = view.servers
-    .flatMap(({ lastReport }) => lastReport?.backups ?? [])
+  const backups = view.servers.flatMap(({ lastReport }) => lastReport?.backups ?? []);
+  const startTimes = backups
     .filter(({ method, parent }) => method === 'base' && parent === null)
     .map(({ startedAt }) => Date.parse(startedAt));
   const limitMs = Date.parse(view.situation.now) - MAX_CHAIN_AGE_MS;
-  return startTimes.length > 0 && startTimes.every((ms) => ms < limitMs);
+  // The full backup may be too old for the reports.
+  return backups.length > 0 && startTimes.every((ms) => ms < limitMs);
 }
 
 /** Returns the recorded backup failures for the schedules that are still in the spec. */

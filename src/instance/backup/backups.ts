@@ -5,7 +5,7 @@
 import { createRemainingTimeEstimator } from '../../adapters/remaining-time';
 import { withLocalConnection } from '../../adapters/postgres/local-connection';
 import { type Log } from '../../adapters/log';
-import { summarizeBackup } from '../../core/backup/backup';
+import { selectReportedBackups, summarizeBackup } from '../../core/backup/backup';
 import {
   type BackupInstruction,
   type BackupSummary,
@@ -73,11 +73,6 @@ interface ActiveBackup {
   readonly isTar: boolean;
 }
 
-/**
- * The maximum number of backups in a report. Older backups are omitted from the report but remain
- * on the volume.
- */
-const REPORTED_BACKUPS_MAX = 50;
 const INTERVAL_MS = workerInterval(15_000);
 /**
  * How long a worker may go without progress before it counts as stalled. The timeout is long
@@ -234,7 +229,7 @@ export class BackupManager {
     const { work: load } = this.#loads;
     return {
       backup: this.#progress,
-      backups: markDependentBackupsCorrupt(this.#listed).slice(-REPORTED_BACKUPS_MAX),
+      backups: selectReportedBackups(markDependentBackupsCorrupt(this.#listed)),
       load,
     };
   }
