@@ -104,6 +104,20 @@ describe('a loaded database', function () {
     });
   }
 
+  it('omits a subscription together with its long comment', async () => {
+    const database = 'subscribed';
+    await loader.source.sql(`create database ${database}`);
+    await loader.source.sql(
+      `create table t as select 1; create subscription s connection '' publication p with (connect = false);
+       comment on subscription s is '${'x'.repeat(1e6)}'`,
+      database,
+    );
+    for (const format of ['custom', 'plain']) {
+      const file = loader.dump(`pg_dump --format=${format} ${database}`);
+      expect(await loader.load(file, { database }), format).to.equal(database);
+    }
+  });
+
   it('keeps the bytes of SQL from a database without an encoding', async () => {
     await loader.source.sql("create database bytes template template0 encoding 'SQL_ASCII'");
     await loader.source.sql("create table file as select E'caf\\xe9' as name", 'bytes');
@@ -239,7 +253,7 @@ describe('a loaded database', function () {
           database,
         );
         await sql(
-          `insert into a values (setval('a_id_seq', 50)); select setval('down', -9), nextval('behind')`,
+          `insert into a values (setval('a_id_seq', 50)); alter sequence down restart -10; select nextval('behind')`,
           database,
         );
         const dump = (options = ''): Buffer =>

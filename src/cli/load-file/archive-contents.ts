@@ -25,7 +25,9 @@ export interface ArchiveContents {
 
 const FIRST_HEAD_BYTES = 1024 ** 2;
 const HEAD_GROWTH = 8;
-const ADAPTED_ENTRY = /^(SCHEMA - public |ACL .* FUNCTION "?pg_stat_statements)/;
+/** Older minor releases of pg_restore load a subscription's comment despite `--no-subscriptions`. */
+const ADAPTED_ENTRY =
+  /^(SCHEMA - public |COMMENT - SUBSCRIPTION |ACL .* FUNCTION "?pg_stat_statements)/;
 
 const isAdapted = (line: string): boolean =>
   isDatabaseTocEntry(line) || ADAPTED_ENTRY.test(parseTocEntry(line) ?? '');

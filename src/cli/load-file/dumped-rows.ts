@@ -26,13 +26,17 @@ select format('alter table %s drop constraint %I', conrelid::regclass, conname) 
  where contype in ('c', 'f') and conrelid <> 0 and conparentid = 0 and coninhcount = 0
    and (not convalidated or (confrelid, conrelid) in (select * from reach))`;
 
-/** The dump's `setval` must not move a sequence back among the values that existing rows use. */
+/**
+ * The dump's `setval` must not move a sequence back among the values that existing rows use. The view
+ * shows no value for a sequence that has not been used since it was restarted.
+ */
 const SEQUENCES = `
 select '' as before,
-       format('select setval(%L, %s) from %s where last_value %s %2$s or last_value = %2$s and not is_called',
-         name, last_value, name, case when increment_by > 0 then '<' else '>' end) as after
+       format('select setval(%L, %s, %L) from %s where last_value %s %2$s or last_value = %2$s and not is_called',
+         name, coalesce(last_value, setval(name, nextval(name), false)), last_value is not null, name,
+         case when increment_by > 0 then '<' else '>' end) as after
   from pg_sequences, format('%I.%I', schemaname, sequencename) name
- where last_value is not null and not cycle`;
+ where not cycle`;
 
 const EMPTY_VIEWS =
   "select oid::regclass::text as name from pg_class where relkind = 'm' and not relispopulated order by oid";

@@ -45,6 +45,11 @@ const STRING_SYNTAX_CHANGE =
 const IS_TURNED_OFF = /\b(?:off|false|no|0)'?\s*;$/i;
 const CONNECT = /^\\c(?:onnect)?\s/;
 
+/** A subscription's comment grows with its tables, and must be omitted together with the subscription. */
+const canHold = (text: string): boolean =>
+  text.length <= MAX_HELD ||
+  (text.length <= 64 * MAX_HELD && text.startsWith('COMMENT ON SUBSCRIPTION '));
+
 export class SqlScanner {
   #input = '';
   #at = 0;
@@ -127,7 +132,7 @@ export class SqlScanner {
 
   #append(end: number): void {
     const text = (this.#statement ?? '') + this.#take(end);
-    if (this.#statement !== null && text.length <= MAX_HELD) {
+    if (this.#statement !== null && canHold(text)) {
       this.#statement = text;
       return;
     }
