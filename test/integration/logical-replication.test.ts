@@ -27,6 +27,7 @@ import { LOG_LINE_PREFIX } from '../../src/core/postgres/settings';
 import { type PublicationSpec, type SubscriptionSpec } from '../../src/core/spec/spec';
 import { SubscriptionErrorLog } from '../../src/instance/postgres/subscription-errors';
 import { eventually } from '../support/eventually';
+import fc from '../support/properties';
 import { BareServer, until } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';
 
@@ -300,5 +301,130 @@ describe('declared publications and subscriptions', function () {
     );
     expect(await missing()).to.deep.equal(['postgres.public.log_1']);
     expect(await missing({ publish: ['insert'] })).to.deep.equal([]);
+  });
+
+  describe('that are edited while rows are written', () => {
+    const CREATE = 'create table edited.item (id int primary key)';
+    const FORMS = {
+      tables: { tables: ['edited.item', 'edited.marker'] },
+      schemas: { tables: [], schemas: ['edited'] },
+    };
+    let [name, form, serial] = ['', FORMS.tables as Partial<PublicationSpec>, 0];
+
+    const write = (): string => publisher.sql(`insert into edited.item values (${(serial += 1)})`);
+    const declare = async (more = form): Promise<unknown> =>
+      await publish(publication({ name, ...more }));
+    const check = async (): Promise<string | null> =>
+      await problemOf({ ...sales, publications: [name] });
+    const forgetErrors = (): void =>
+      writeFileSync(join(subscriber.directory, 'log/postgresql.log'), '');
+    /** Waits until a later change has arrived, or until a problem is reported. */
+    const settle = async (): Promise<string | null> => {
+      const marker = publisher.sql('update edited.marker set id = id + 1 returning id');
+      return await eventually(async () => {
+        const [report] = (await subscribe({ ...sales, publications: [name] })).subscriptions;
+        if (report?.mayBeTransient === true) {
+          forgetErrors();
+          throw new Error(String(report.problem));
+        }
+        if (report?.problem !== null) return String(report?.problem);
+        expect([report.copied, subscriber.sql('table edited.marker')]).to.eql([2, marker]);
+        return null;
+      });
+    };
+    const HARMLESS: Record<string, () => unknown> = {
+      rewrite: () => publisher.sql('vacuum full edited.item'),
+      truncate: () => publisher.sql('truncate edited.item'),
+      'change the form': async () =>
+        await declare((form = form === FORMS.tables ? FORMS.schemas : FORMS.tables)),
+      'rename and rename back': async () => {
+        publisher.sql('alter table edited.item rename to other');
+        await check();
+        publisher.sql('alter table edited.other rename to item');
+      },
+      'move to a second publication': async () => {
+        const next = `p${(serial += 1)}`;
+        await publish(publication({ name, ...form }), publication({ name: next, ...form }));
+        await settle();
+        name = next;
+        await settle();
+      },
+    };
+    const RISKY: Record<string, () => unknown> = {
+      'recreate the table': () => publisher.sql(`drop table edited.item; ${CREATE}`),
+      'unpublish the table': async () => await declare({ tables: ['edited.marker'] }),
+      'rename the publication': async () => {
+        name = `p${(serial += 1)}`;
+        await declare();
+      },
+    };
+
+    async function start(): Promise<void> {
+      expect((await subscribe()).problems).to.eql([]);
+      await publish();
+      for (const server of [publisher, subscriber]) {
+        server.sql(`drop schema if exists edited cascade; create schema edited; ${CREATE};
+          create table edited.marker (id int primary key)`);
+      }
+      publisher.sql('insert into edited.marker values (0)');
+      [name, form] = ['first', FORMS.tables];
+      await declare();
+      expect(await settle()).to.equal(null);
+    }
+
+    it("have the publisher's rows or report a problem, but not after harmless edits", async () => {
+      const harmless = fc.array(fc.constantFrom(...Object.keys(HARMLESS)), { maxLength: 4 });
+      const risky = fc.constantFrom(...Object.keys(RISKY));
+      const property = fc.asyncProperty(harmless, risky, async (steps, last) => {
+        await start();
+        for (const step of [...steps, last]) {
+          await { ...HARMLESS, ...RISKY }[step]!();
+          write();
+          await declare();
+          write();
+          const problem = await settle();
+          if (step !== last) expect(problem, step).to.equal(null);
+          if (problem === null) {
+            expect(rowsOf(subscriber, 'edited.item'), step).to.equal(
+              rowsOf(publisher, 'edited.item'),
+            );
+          } else expect(await settle()).to.be.a('string');
+        }
+      });
+      await fc.assert(property, { numRuns: 10, endOnFailure: true });
+    });
+
+    it('do not duplicate rows when they are declared again, whatever the key', async () => {
+      const copied: string[] = [];
+      for (const key of [
+        'alter table edited.item add primary key (id) deferrable',
+        'create unique index on edited.item (id) where id < 0',
+        'alter table edited.item add code int unique',
+        'create unique index on edited.item (nullif(id, id))',
+      ]) {
+        await start();
+        subscriber.sql(`alter table edited.item drop constraint item_pkey; ${key}`);
+        write();
+        await settle();
+        await subscribe();
+        subscriber.sql('truncate edited.marker');
+        const problem = await settle();
+        if (problem === null) copied.push(`${key}: ${rowsOf(subscriber, 'edited.item')}`);
+        else expect(problem).to.include('could duplicate rows');
+      }
+      expect(copied).to.eql([]);
+    });
+
+    it('name a replaced table until a user accepts its rows', async () => {
+      await start();
+      RISKY['recreate the table']!();
+      await declare();
+      expect(await settle()).to.match(/^changes may be missing from "edited"."item", because/);
+      subscriber.sql("comment on subscription sales is 'compared'");
+      expect(await settle()).to.equal(null);
+      expect(subscriber.sql('select obj_description(oid) from pg_subscription')).to.include(
+        'compared',
+      );
+    });
   });
 });

@@ -9,6 +9,9 @@ import { type ObservedPublisher } from '../../core/postgres/subscriptions';
 import { runProgram } from './programs';
 
 const TIMEOUT_MS = 30_000;
+/** Compiling the query could take longer than running it. This prints nothing, and works without the setting. */
+const DISABLE_JIT =
+  "select name from pg_settings where case name when 'jit' then set_config(name, 'off', false) is null end";
 
 export interface PublisherQuery {
   readonly connection: string;
@@ -25,7 +28,7 @@ export async function queryPublisher(
   try {
     const text = await runProgram(
       'psql',
-      [...options, '-c', buildQuery(publications, slot), '-d', connection],
+      [...options, '-c', DISABLE_JIT, '-c', buildQuery(publications, slot), '-d', connection],
       { binDirectory, signal, variables: { PGCLIENTENCODING: 'UTF8' } },
     );
     return JSON.parse(text) as ObservedPublisher;
@@ -35,6 +38,26 @@ export async function queryPublisher(
     throw new OperatingError('transient', 'PublisherSilent', message);
   }
 }
+
+/** Reads `pg_depend`, because `pg_publication_namespace` exists only since PostgreSQL 15. */
+const MEMBERSHIPS = `
+with recursive ancestor as (
+  select pubname, schemaname, tablename, c.oid as relation, c.oid as id, relnamespace, relispartition
+    from pg_publication_tables join pg_namespace n on nspname = schemaname
+    join pg_class c on relnamespace = n.oid and relname = tablename
+  union all
+  select pubname, schemaname, tablename, relation, c.oid, c.relnamespace, c.relispartition
+    from ancestor a join pg_inherits on inhrelid = id and a.relispartition join pg_class c on c.oid = inhparent),
+path as (select *, unnest(array[0::oid, id, relnamespace]) as object from ancestor),
+listed as (
+  select pubname, 0::oid as object, oid as entry from pg_publication where puballtables
+  union
+  select pubname, member.refobjid, objid from pg_publication p
+    join pg_depend own on (own.refclassid, own.refobjid) = ('pg_publication'::regclass, p.oid)
+    join pg_depend member using (classid, objid))
+select distinct pubname as publication, schemaname as schema, tablename as "table", relation::text,
+       concat(current_setting('server_version_num')::int / 10000, '/', object) as via, entry::text
+  from path join listed using (pubname, object)`;
 
 function buildQuery(publications: readonly string[], slot: string): string {
   const names = [...publications, ''].map(quoteSqlLiteral).join(',');
@@ -51,6 +74,7 @@ select json_build_object(
       from pg_publication_tables join pg_namespace n on nspname = schemaname
       join pg_class c on relnamespace = n.oid and relname = tablename
      where pubname in (${names}) and row_security_active(c.oid)),
+  'memberships', (select coalesce(json_agg(m order by entry), '[]') from (${MEMBERSHIPS}) m),
   'slot', (
     select json_build_object(
         'isActive', active,

@@ -29,6 +29,7 @@ import {
   type LocalConnection,
   type LocalPostgresAddress,
 } from './local-connection';
+import { findPublicationGaps } from './publication-gaps';
 import { queryPublisher } from './publisher';
 
 /** PostgreSQL 19 renamed `sync_error_count`. */
@@ -44,7 +45,10 @@ select s.oid, subname as name, datname as database, array_to_json(subpublication
   from pg_subscription s join pg_database d on d.oid = subdbid
  order by datname, subname`;
 
-/** Compares the local tables of subscription $1 with the publisher's tables in $2. */
+/**
+ * Compares the local tables of subscription $1 with the publisher's tables in $2. A unique index must
+ * cover every row to prevent duplicates, and subscription workers do not check a deferrable one.
+ */
 const TABLES = `
 with own as (
   select s.oid from pg_subscription s join pg_database d on d.oid = subdbid
@@ -63,7 +67,10 @@ select
   (select coalesce(json_agg(json_build_object('schema', schema, 'table', "table")), '[]')
      from published p
     where oid not in (select srrelid from followed)
-      and not exists (select from pg_index where indrelid = p.oid and indisunique)
+      and not exists (
+        select from pg_index where indrelid = p.oid and indisunique and indisvalid and indimmediate
+           and indpred is null and (indnullsnotdistinct or (indkey::int2[])[0:indnkeyatts - 1] <@ array(
+             select attnum from pg_attribute where attrelid = p.oid and attnotnull)))
       and (pg_relation_size(p.oid) > 0 or exists (
         select from pg_partition_tree(p.oid) where pg_relation_size(relid) > 0))) as filled,
   (select coalesce(json_agg(json_build_object(
@@ -314,10 +321,13 @@ async function applySubscriptionChange(
     const [tables = NO_TABLES] = await queryRows<SubscriberTableState>(connection, TABLES, values);
     const change = planSubscriptionChange(wanted, observed, { publisher, tables, majorVersion });
     await runStatements(connection, change.statements, done);
+    const gaps = await findPublicationGaps(connection, wanted.name, publisher);
     const stall =
       observed === undefined ? null : detectSubscriptionStall(observed, { publisher, recentError });
     const lag = publisher.slot === null ? {} : { lagBytes: publisher.slot.lagBytes };
-    return { ...(stall ?? { problem: change.problem }), tables, ...lag };
+    // A transient stall is hidden for a while, and must not hide a gap.
+    const certain = gaps === null ? {} : { mayBeTransient: false };
+    return { ...(stall ?? { problem: change.problem ?? gaps }), ...certain, tables, ...lag };
   });
 }
 

@@ -11,6 +11,20 @@ export interface TableName {
   readonly table: string;
 }
 
+/** One of the ways in which a publication includes a table. The OIDs are the publisher's. */
+export interface PublicationMembership extends TableName {
+  readonly publication: string;
+  /** The table's OID, which `pg_upgrade` preserves. */
+  readonly relation: string;
+  /**
+   * Identifies the listed table or schema. It includes the major version, because `pg_upgrade`
+   * creates the entries again.
+   */
+  readonly via: string;
+  /** The OID of the row that lists it, or of a publication FOR ALL TABLES. */
+  readonly entry: string;
+}
+
 export interface ObservedPublication {
   readonly name: string;
   readonly hasAllTables: boolean;

@@ -5,7 +5,12 @@
 import { type LogicalReplicationReport } from '../protocol';
 import { type PublisherSpec } from '../spec/spec';
 import { quoteSqlLiteral, quoteSqlIdentifier } from './declared';
-import { hasSameElements, formatTableName, type TableName } from './publications';
+import {
+  hasSameElements,
+  formatTableName,
+  type PublicationMembership,
+  type TableName,
+} from './publications';
 import { formatConninfo } from './settings';
 import { formatNameList, MAX_LISTED_NAMES } from './contents';
 
@@ -55,6 +60,7 @@ export interface ObservedPublisher {
   readonly tables: readonly TableName[];
   /** The tables whose row-level security policies apply to the subscription's role. */
   readonly restricted?: readonly TableName[];
+  readonly memberships?: readonly PublicationMembership[];
   readonly slot: {
     readonly isActive: boolean;
     /** Whether the publisher has removed WAL that the slot still needed. */
@@ -161,7 +167,7 @@ function tablesProblem(
     return `tables are missing from database ${database}: ${named(missing)}. Create each one with the same definition as on the publisher`;
   }
   if (filled.length === 0) return null;
-  return `the initial copy could duplicate rows in tables of database ${database} that are not empty and have no primary key: ${named(filled)}. TRUNCATE each table or add a primary key`;
+  return `the initial copy could duplicate rows in tables of database ${database} that are not empty and have no primary key: ${named(filled)}. TRUNCATE each table or add a primary key that is not deferrable`;
 }
 
 /**
