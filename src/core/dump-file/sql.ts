@@ -51,9 +51,18 @@ export interface DatabaseSwap {
   readonly name: string;
   /** The name that the existing database gets; null if there is none. */
   readonly replaced: string | null;
+  /** Whether the existing database was empty when the swap was planned. */
+  readonly wasEmpty?: boolean;
   /** Run after the renaming, in the same transaction. */
   readonly statements: readonly string[];
 }
+
+/**
+ * Unlike the postmaster, the checkpointer is also restarted after the crash of a single backend, which
+ * empties unlogged tables and can lose asynchronous commits.
+ */
+export const SERVER_START_SQL = `(select extract(epoch from backend_start)::text from pg_stat_activity
+  where backend_type = 'checkpointer')`;
 
 /**
  * Renames all databases in one transaction, so that a crash leaves either the old or the new ones.
@@ -73,7 +82,7 @@ export function buildSwapSql(swaps: readonly DatabaseSwap[], startedAt: string):
     ...statements.map((statement) => `${statement};`),
   ]);
   return `do ${quoteSqlLiteral(`begin
-    if extract(epoch from pg_postmaster_start_time())::text <> ${quoteSqlLiteral(startedAt)} then
+    if ${SERVER_START_SQL} is distinct from ${quoteSqlLiteral(startedAt)} then
       raise 'the primary was restarted or replaced during the load';
     end if;
     ${steps.join('\n')}

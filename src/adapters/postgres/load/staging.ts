@@ -17,6 +17,7 @@ import {
   buildDropDatabaseSql,
   buildSwapSql,
   CONTENTS_SUMMARY_SQL,
+  SERVER_START_SQL,
   STAGING_DATABASE_PREFIX,
   USER_OBJECTS_SQL,
   type DatabaseSwap,
@@ -90,7 +91,7 @@ const CRON_TEST_DATABASE = 'contrib_regression';
 const COPY_ATTEMPTS = 5;
 
 const FACTS_SQL = `
-select extract(epoch from pg_postmaster_start_time())::text as "startedAt",
+select ${SERVER_START_SQL} as "startedAt",
        current_setting('server_version_num')::int / 10000 as "majorVersion",
        (select json_agg(rolname) from pg_roles) as roles,
        (select json_agg(d) from (${DATABASES_SQL}) d) as databases,
@@ -353,7 +354,6 @@ export class Staging {
       swaps.push(await this.#planSwap(staging, name, swaps.length));
     }
     await this.#swap(swaps);
-    this.#createdRoles.length = 0;
   }
 
   /** Puts previous databases back in one transaction. The current ones are kept in turn. */
@@ -382,12 +382,12 @@ export class Staging {
     );
     if (current === undefined) return { staging, name, replaced: null, statements: [] };
     const { connectionLimit, isOpen, nowMs } = current;
-    if (isOpen && (await this.isEmpty(name))) {
-      return { staging, name, replaced: this.reserve(), statements: [] };
-    }
+    const wasEmpty = isOpen && (await this.isEmpty(name));
     const original = this.#copies.get(staging);
-    const before = original ?? (isOpen ? await this.#summarize(name) : 'closed to connections');
-    note(`Replacing database ${name} (${before}) with ${await this.#summarize(staging)}.`);
+    if (!wasEmpty) {
+      const before = original ?? (isOpen ? await this.#summarize(name) : 'closed to connections');
+      note(`Replacing database ${name} (${before}) with ${await this.#summarize(staging)}.`);
+    }
     this.#replacedAtMs ??= nowMs;
     const replaced = `${PREVIOUS_DATABASE_PREFIX}${this.#replacedAtMs}_${index}`;
     const statements = buildRetirementStatements({
@@ -396,7 +396,7 @@ export class Staging {
       connectionLimit,
     });
     const checks = original === undefined ? [] : [buildStillClosedCheck(replaced)];
-    return { staging, name, replaced, statements: [...checks, ...statements] };
+    return { staging, name, replaced, wasEmpty, statements: [...checks, ...statements] };
   }
 
   async #summarize(database: string): Promise<string> {
@@ -411,11 +411,16 @@ export class Staging {
   async #swap(swaps: readonly DatabaseSwap[]): Promise<void> {
     await this.#options.beforeSwap?.();
     this.#hasSwapBegun = true;
-    const kept = swaps.flatMap(({ replaced }) =>
-      replaced?.startsWith(PREVIOUS_DATABASE_PREFIX) === true ? [replaced] : [],
-    );
+    let kept = swaps.flatMap(({ replaced }) => replaced ?? []);
     try {
       await this.#run(buildSwapSql(swaps, this.#facts.startedAt));
+      this.#createdRoles.length = 0;
+      for (const { replaced, wasEmpty = false } of swaps) {
+        // Clients could write until the swap, so only this check shows that nothing is lost.
+        if (wasEmpty && replaced !== null && (await this.isEmpty(replaced)))
+          this.#names.push(replaced);
+      }
+      kept = kept.filter((name) => !this.#names.includes(name));
       if (kept.length === 0) return;
       this.#options.note(
         `The previous contents are kept for a day as ${kept.join(', ')}. To return to them, run: pgswarm load CLUSTER ${kept[0] ?? ''} --undo`,
