@@ -261,6 +261,15 @@ describe('a followed import', function () {
     expect(report.message).to.include('shop has changes that logical replication does not carry');
   });
 
+  it('refuses a cutover if the database postgres, which was left out as empty, has been filled', async () => {
+    await source.sql('drop table orders, total cascade; drop sequence unused');
+    await copyAndFollow();
+    await source.sql('create table later as select 1');
+    expect((await cutOver()).message).to.include('created or filled after the copy (postgres)');
+    await source.sql('drop table later');
+    expect(await cutOver()).to.include({ state: 'drained' });
+  });
+
   it('cuts over tables whose owner can only insert', async () => {
     await source.sql(
       `set role shop; create table ledger (id int primary key); create table journal (n int);
@@ -457,6 +466,10 @@ describe('a followed import', function () {
         ['drained', 'failed'],
       );
     expect((await force()).message).to.include('the source is reachable');
+    await resume();
+    await source.sql('alter role shop connection limit 0');
+    expect((await force()).message).to.match(/still running.*too many connections/);
+    await source.sql('alter role shop connection limit -1');
     await resume();
     await source.sql(`${WRITE}; ${WRITE}; insert into falling default values`, 'shop');
     await eventually(async () => expect(await server.sql('table falling')).to.equal('-1'));

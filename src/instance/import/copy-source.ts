@@ -250,6 +250,7 @@ const describeFollowed = (
   { spec, target }: CopySourceOptions,
 ): FollowedSource => ({
   keepsMd5Passwords: target.allowsMd5Passwords,
+  exclusions: listExclusions(spec),
   controlDatabase: chooseControlDatabase(source) ?? '',
   databases,
   ...(spec.databases === undefined ? { knownDatabases: source.connectable } : {}),

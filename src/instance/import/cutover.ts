@@ -13,7 +13,7 @@ import {
   type Fingerprint,
 } from '../../adapters/postgres/import/checksums';
 import { closeSource, lockFenceForCutover } from '../../adapters/postgres/import/fence';
-import { readRoles, readServer } from '../../adapters/postgres/import/inspect';
+import { inspectDatabase, readRoles, readServer } from '../../adapters/postgres/import/inspect';
 import { assertPrimary, waitUntilApplied } from '../../adapters/postgres/import/replication';
 import { type SessionFactory, type SqlSession } from '../../adapters/postgres/import/session';
 import {
@@ -165,17 +165,35 @@ function assertUnchanged({ database, fingerprint }: CopiedDatabase, current: Fin
   throw new OperatingError('refused', 'ImportDiffers', message);
 }
 
+/** An import of all databases leaves out `postgres` if it is empty at the time of the copy. */
+async function isMissingFromCopy(
+  { sessions, address, followed: { knownDatabases, databases, exclusions } }: SourceContext,
+  database: SourceDatabase,
+): Promise<boolean> {
+  const { name, canConnect } = database;
+  if (!canConnect || knownDatabases === undefined) return false;
+  if (!knownDatabases.includes(name)) return true;
+  const wasEmpty = name === 'postgres' && databases.every((each) => each.database !== name);
+  if (!wasEmpty || exclusions === undefined) return false;
+  const source = await sessions.openSource(address, name);
+  const { isEmpty } = await inspectDatabase(source, database, exclusions);
+  source.close();
+  return !isEmpty;
+}
+
 /** Copies the passwords again, and checks for databases that were created after the copy. */
-async function syncGlobals({ sessions, address, machine, followed }: SourceContext): Promise<void> {
-  const { knownDatabases, keepsMd5Passwords = false } = followed;
+async function syncGlobals(context: SourceContext): Promise<void> {
+  const { sessions, address, machine, followed } = context;
+  const { keepsMd5Passwords = false } = followed;
   // Use the same databases as the copy did, because their encodings determine how names are read.
   const source = await sessions.openSource(address, address.database);
   const target = await sessions.openTarget(machine, 'template1');
-  const added = (await source.query<SourceDatabase>(DATABASES_SQL))
-    .filter(({ name, canConnect }) => canConnect && knownDatabases?.includes(name) === false)
-    .map(({ name }) => name);
+  const added: string[] = [];
+  for (const database of await source.query<SourceDatabase>(DATABASES_SQL)) {
+    if (await isMissingFromCopy(context, database)) added.push(database.name);
+  }
   if (added.length > 0) {
-    const message = `the source has databases that were created after the copy (${listSome(added)})`;
+    const message = `the source has databases that were created or filled after the copy (${listSome(added)})`;
     throw new OperatingError('refused', 'ImportDiffers', message);
   }
   const roles = await readRoles(source, await readServer(source));

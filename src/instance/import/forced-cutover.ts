@@ -1,5 +1,6 @@
 /** Prepares a copy for clients although its source is lost. Following can still resume afterwards. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { DatabaseError } from 'pg';
 import { type SqlSession } from '../../adapters/postgres/import/session';
 import { buildRefreshSql, MATERIALIZED_VIEWS_SQL } from '../../adapters/postgres/import/sql';
 import { waitForStandbys } from '../../adapters/postgres/import/standbys';
@@ -84,11 +85,24 @@ async function assertSourceIsLost(context: SourceContext): Promise<void> {
   try {
     (await openControlSession(context)).close();
   } catch (error) {
-    if (error instanceof OperatingError && error.code === 'ImportSourceUnreachable') return;
-    throw error;
+    if (!(error instanceof OperatingError) || error.code !== 'ImportSourceUnreachable') throw error;
+    // A running source can reject a new session, for example if it has no free connections.
+    if (!(error.cause instanceof DatabaseError) || !(await isReplicating(context))) return;
+    const message = `the source is still running and replicating, but ${error.message}. Correct that, and cut over without --accept-data-loss`;
+    throw new OperatingError('refused', 'CutoverRefused', message, error);
   }
   const message = 'the source is reachable, so cut over without --accept-data-loss';
   throw new OperatingError('refused', 'CutoverRefused', message);
+}
+
+async function isReplicating({ sessions, machine, followed }: SourceContext): Promise<boolean> {
+  const admin = await sessions.openTarget(machine, 'template1');
+  const workers = await admin.query(
+    'select from pg_stat_subscription where subname = any ($1) and received_lsn is not null',
+    [followed.databases.map(({ name }) => name)],
+  );
+  admin.close();
+  return workers.length > 0;
 }
 
 /** Moves each sequence past the values in its columns, and returns those that have no column. */

@@ -23,6 +23,8 @@ export interface FollowedSource {
   readonly databases: readonly CopiedDatabase[];
   /** The databases that the source had. Absent if the spec selected the databases. */
   readonly knownDatabases?: readonly string[];
+  /** The spec's exclusions. Absent before version 0.5.0. */
+  readonly exclusions?: Exclusions;
   readonly keepsMd5Passwords?: boolean;
 }
 
