@@ -273,6 +273,16 @@ describe('conditions', () => {
     expect(summary(now, 'Ready')).to.equal('False WritesBlocked');
   });
 
+  it('name the session that keeps a synchronous standby from streaming', () => {
+    const [pg1, pg2] = buildClusterView(HEALTHY, HEALTHY.state!).servers;
+    const alone = withReport(HEALTHY, 'pg1', { postgres: { ...pg1!.asPrimary!, standbys: [] } });
+    const postgres = { ...pg2!.asStandby!, heldBy: 'process 7 is blocking WAL replay' };
+    const { conditions } = status(withReport(alone, 'pg2', { postgres }));
+    expect(conditions.find(({ type }) => type === 'Ready')?.message).to.include(
+      'On pg2, process 7',
+    );
+  });
+
   it('report NotReported for servers of earlier releases without degrading the cluster', () => {
     const now = status(running({ tls: HEALTHY.record.spec.tls! }));
     expect(now.phase).to.equal('Ready');

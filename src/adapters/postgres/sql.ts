@@ -8,6 +8,24 @@ import { STAGING_DATABASE_PREFIX } from '../../core/dump-file/sql';
  */
 export const CLONE_APPLICATION_NAME = 'pgswarm clone';
 
+/** Finds the session that blocks replay: a lock holder, or else the oldest transaction with a snapshot. */
+const REPLAY_BLOCKER_SQL = `
+select s.pid, s.usename, s.query
+  from pg_stat_activity startup, pg_stat_activity s,
+       lateral (select exists (
+         select from pg_locks wanted join pg_locks held using (locktype, database, relation)
+          where wanted.pid = startup.pid and not wanted.granted
+            and held.pid = s.pid and held.granted)) as lock(is_held)
+ where startup.backend_type = 'startup'
+   and (startup.wait_event_type in ('Lock', 'BufferPin')
+        or startup.wait_event like 'RecoveryConflict%')
+   and s.backend_type = 'client backend' and s.pid <> pg_backend_pid()
+   and (is_held or s.backend_xmin is not null)
+ order by is_held desc, s.xact_start limit 1`;
+
+export const TERMINATE_REPLAY_BLOCKER_SQL = `
+select pid, usename, pg_terminate_backend(pid) from (${REPLAY_BLOCKER_SQL}) blocker`;
+
 /**
  * Queries the server's role and replication status. Primary-only and standby-only functions are
  * guarded by CASE expressions to avoid errors.
@@ -42,21 +60,9 @@ select
   case when is_standby then pg_last_wal_replay_lsn() end as replayed_lsn,
   (select latest_end_lsn from pg_stat_get_wal_receiver()) as upstream_lsn,
   case when is_standby then pg_get_wal_replay_pause_state() <> 'not paused' end as is_paused,
-  -- Find the session that blocks replay: a lock holder, or else the oldest transaction with a
-  -- snapshot.
   case when is_standby then (
-    select json_build_object('pid', s.pid, 'user', s.usename, 'query', s.query)
-      from pg_stat_activity startup, pg_stat_activity s,
-           lateral (select exists (
-             select from pg_locks wanted join pg_locks held using (locktype, database, relation)
-              where wanted.pid = startup.pid and not wanted.granted
-                and held.pid = s.pid and held.granted)) as lock(is_held)
-     where startup.backend_type = 'startup'
-       and (startup.wait_event_type in ('Lock', 'BufferPin')
-            or startup.wait_event like 'RecoveryConflict%')
-       and s.backend_type = 'client backend' and s.pid <> pg_backend_pid()
-       and (is_held or s.backend_xmin is not null)
-     order by is_held desc, s.xact_start limit 1) end as blocker,
+    select json_build_object('pid', pid, 'user', usename, 'query', query)
+      from (${REPLAY_BLOCKER_SQL}) blocker) end as blocker,
   -- Processes reload the configuration independently, so do not report the value right after a
   -- reload. WAL senders reload before they process the next message from their standby.
   case when

@@ -15,7 +15,6 @@ import {
   type ConditionCheckResult,
 } from './verdict';
 import { type Reason } from '../reasons';
-import { isPausedBeforeTimeline, REPLAY_PAUSED } from '../replication/paused-replay';
 
 export const checkReady: ConditionCheck = (view, context) => {
   const { change } = view.state;
@@ -33,10 +32,11 @@ export const checkReady: ConditionCheck = (view, context) => {
 
 const WRITE_OBSTACLES: readonly Reason[] = ['WraparoundLimit', 'CommitsWaiting'];
 
-const describePausedStandbys = ({ servers, state }: ClusterView): string =>
+/** A standby reconnects, or follows a new timeline, only after it has replayed all of its WAL. */
+const describeHeldStandbys = ({ servers }: ClusterView): string =>
   servers
-    .filter(({ asStandby }) => isPausedBeforeTimeline(asStandby, state.timeline ?? 0))
-    .map(({ name }) => `. On ${name}, ${REPLAY_PAUSED}`)
+    .filter(({ asStandby }) => asStandby?.heldBy !== undefined)
+    .map(({ name, asStandby }) => `. On ${name}, ${asStandby?.heldBy ?? ''}`)
     .join('');
 
 /** Explains why a running primary cannot commit, or returns null if it can. */
@@ -48,7 +48,7 @@ function writeObstacle(
   if (getRuleFailure('Synchronous')?.reason === 'SyncStandbyMissing') {
     return createFailedResult(
       'WritesBlocked',
-      `commits on ${name} are waiting for a synchronous standby${describePausedStandbys(view)}. If none can be recovered, set replication.synchronous.durability to preferred, and run pgswarm apply`,
+      `commits on ${name} are waiting for a synchronous standby${describeHeldStandbys(view)}. If none can be recovered, set replication.synchronous.durability to preferred, and run pgswarm apply`,
     );
   }
   if (report?.dataVolume?.stage === 'full') {

@@ -482,7 +482,9 @@ export class LocalPostgres {
     await this.connection.query(PROMOTE_SQL, { timeoutMs: QUERY_TIMEOUT_MS });
     this.#observer.isPromoting = true;
     try {
-      await waitForPromotion(this.connection, () => this.#fences.throwIfFencedSince(fences));
+      await waitForPromotion(this.connection, this.#options.log, () =>
+        this.#fences.throwIfFencedSince(fences),
+      );
     } finally {
       this.#observer.isPromoting = false;
     }

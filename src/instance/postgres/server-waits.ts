@@ -1,8 +1,13 @@
 /** Polls for asynchronous PostgreSQL operations that do not signal their completion. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { type Log } from '../../adapters/log';
 import { type LocalConnection } from '../../adapters/postgres/local-connection';
 import { findWalReceivers } from '../../adapters/postgres/processes';
-import { IS_STANDBY_SQL, CURRENT_SETTING_SQL } from '../../adapters/postgres/sql';
+import {
+  IS_STANDBY_SQL,
+  CURRENT_SETTING_SQL,
+  TERMINATE_REPLAY_BLOCKER_SQL,
+} from '../../adapters/postgres/sql';
 import { OperatingError } from '../../core/errors';
 
 const POLL_MS = 2;
@@ -13,6 +18,8 @@ const POLL_MS = 2;
 const PROMOTED_POLL_MS = 8;
 /** The longest time without progress. A promotion first replays all received WAL. */
 const PROMOTION_TIMEOUT_MS = 60_000;
+/** How long replay may stand still during a promotion before a conflicting session is terminated. */
+const CONFLICT_PATIENCE_MS = 100;
 export const QUERY_TIMEOUT_MS = 5000;
 const SETTING_RELOAD_TIMEOUT_MS = 2000;
 /** How long to wait for the WAL receiver to exit. It may be blocked on disk I/O or a DNS lookup. */
@@ -21,9 +28,10 @@ const WAL_RECEIVER_EXIT_TIMEOUT_MS = 5000;
 /** Waits until the server accepts writes. `check` may throw to abort the wait. */
 export async function waitForPromotion(
   connection: LocalConnection,
+  log: Log,
   check: () => void,
 ): Promise<void> {
-  let deadlineMs = Infinity;
+  let progressedAtMs = Infinity;
   let replayedLsn: string | null | undefined;
   for (;;) {
     const [row] = await connection.query<{ is_standby: boolean; replayed_lsn: string | null }>(
@@ -34,13 +42,31 @@ export async function waitForPromotion(
     );
     check();
     if (row?.is_standby === false) return;
-    if (row?.replayed_lsn !== replayedLsn) deadlineMs = performance.now() + PROMOTION_TIMEOUT_MS;
+    if (row?.replayed_lsn !== replayedLsn) progressedAtMs = performance.now();
     replayedLsn = row?.replayed_lsn;
-    if (performance.now() > deadlineMs) {
+    const stalledMs = performance.now() - progressedAtMs;
+    if (stalledMs > CONFLICT_PATIENCE_MS) await terminateReplayBlocker(connection, log);
+    if (stalledMs > PROMOTION_TIMEOUT_MS) {
       const message = `the promotion has made no progress for ${PROMOTION_TIMEOUT_MS / 1000} s`;
       throw new OperatingError('transient', 'PromotionSlow', message);
     }
     await sleep(PROMOTED_POLL_MS);
+  }
+}
+
+/**
+ * Even during a promotion, replay waits for a conflicting query for `max_standby_streaming_delay`, which
+ * can be unlimited. It does not reload that parameter while it waits.
+ */
+async function terminateReplayBlocker(connection: LocalConnection, log: Log): Promise<void> {
+  const rows = await connection.query<{ pid: number; usename: string }>(
+    TERMINATE_REPLAY_BLOCKER_SQL,
+    { timeoutMs: QUERY_TIMEOUT_MS },
+  );
+  for (const { pid, usename: user } of rows) {
+    log.warn('Terminated a session that blocked the promotion', { pid, user });
+    // Replay needs time to notice, and another session would be mistaken for the cause until then.
+    await sleep(CONFLICT_PATIENCE_MS);
   }
 }
 

@@ -1,10 +1,11 @@
 /** The primary's node fails right after a commit. If the status reports "no data lost", that must be true. */
+import { type Random } from '../../sim/kernel/random';
 import { claimsWritable } from '../checks/writable';
 import { Difference, type Life } from '../life';
 import { hasMark } from '../model/marks';
 import { readContents } from '../place/read';
 import { emptyWal } from './damage';
-import { mark } from './marks';
+import { mark, untilEverywhere } from './marks';
 import { ordinarily, type Verb } from './verb';
 
 async function failover(life: Life, { isLagging = false, losesWal = false }): Promise<void> {
@@ -13,6 +14,7 @@ async function failover(life: Life, { isLagging = false, losesWal = false }): Pr
   const last = await mark(life);
   life.say(`taking down the node of ${primary}`);
   const restart = await place.swarm.takeDown(primary);
+  await life.until('a promotion', ({ lastChange }) => lastChange?.from === primary);
   await place.sessions.close();
   await life.until(
     'a failover',
@@ -31,6 +33,27 @@ async function failover(life: Life, { isLagging = false, losesWal = false }): Pr
   if (isLost) await checkLossReported(life);
 }
 
+/** What the readers on the standbys run, and the statements on the primary that conflict with it. */
+const CONFLICTS = [
+  { read: 'begin; select from report', writes: [] },
+  {
+    read: 'begin isolation level repeatable read; select 1',
+    writes: ['delete from report', 'vacuum report'],
+  },
+] as const;
+
+/** Leaves a transaction open on every standby, for which WAL replay then waits indefinitely. */
+async function blockReplay(life: Life, random: Random): Promise<void> {
+  const { read, writes } = random.pick(CONFLICTS);
+  const patient = { max_standby_streaming_delay: -1, hot_standby_feedback: 'off' };
+  await life.apply({ parameters: { ...life.wanted.parameters, ...patient } });
+  await life.sql('app', 'create table report as select 1 as n');
+  await untilEverywhere(life, await mark(life));
+  life.say(`on the standbys: ${read}`);
+  for (const standby of life.standbys) await life.place.sessions.query(standby, 'app', read);
+  for (const statement of [...writes, 'drop table report']) await life.sql('app', statement);
+}
+
 async function suspendWalSenders(life: Life): Promise<void> {
   const rows = await life.sql('postgres', 'select pid from pg_stat_replication');
   const pids = rows.map(({ pid }) => String(pid)).join(' ');
@@ -46,7 +69,13 @@ async function checkLossReported(life: Life): Promise<void> {
 }
 
 export const FAILOVERS: Readonly<Record<string, Verb>> = {
-  failover: { weight: ordinarily(1), act: (life) => failover(life, { isLagging: false }) },
+  failover: {
+    weight: ordinarily(1),
+    act: async (life, random) => {
+      if (random.chance(0.5)) await blockReplay(life, random);
+      await failover(life, { isLagging: false });
+    },
+  },
   'lossy-failover': { weight: ordinarily(1), act: (life) => failover(life, { isLagging: true }) },
 };
 
