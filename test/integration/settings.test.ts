@@ -126,6 +126,15 @@ describe('changing the settings of running servers', () => {
     expect(wrong).to.deep.equal([]);
   });
 
+  it('does not let ALTER SYSTEM override the settings', async () => {
+    for (const server of [pg1, pg2]) {
+      const outcome = await server
+        .sql("alter system set synchronous_standby_names = ''")
+        .catch(String);
+      expect(outcome).to.match(/ALTER SYSTEM is not allowed|could not open file "postgresql.auto/);
+    }
+  });
+
   const refused: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     'could not access file "no_such_library"': { shared_preload_libraries: 'no_such_library' },
     'could not access file "no_such_hints"': {

@@ -1,7 +1,7 @@
 /** Reads and writes the files that pgswarm manages in the data directory. */
-import { rm } from 'node:fs/promises';
+import { mkdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { pathExists } from '../../adapters/files/missing';
+import { fallbackIfNotFound, pathExists } from '../../adapters/files/missing';
 import {
   readTextFileIfExists,
   removeFileDurably,
@@ -72,10 +72,24 @@ export async function writePostgresSettings(
   await writeFileDurably(path, text);
   await writeFileDurably(join(directory, MAIN_CONFIG_FILE), renderMainConfig());
   await writeFileDurably(join(directory, AUTO_FILE), '');
+  await disableAlterSystem(directory);
   const summaries = join(directory, WAL_SUMMARY_CONFIG_FILE);
   if (!(await pathExists(summaries))) {
     await writeFileDurably(summaries, renderWalSummaryConfig(false));
   }
+}
+
+/**
+ * PostgreSQL 15 and 16 lack `allow_alter_system`, so a directory takes the name of the command's temporary
+ * file. Backups and pg_rewind exclude that name, whereas a read-only `AUTO_FILE` would make pg_rewind fail.
+ */
+async function disableAlterSystem(directory: string): Promise<void> {
+  const version = await readTextFileIfExists(join(directory, 'PG_VERSION'));
+  if (version === null || Number(version) >= 17) return;
+  const path = join(directory, `${AUTO_FILE}.tmp`);
+  if ((await stat(path).catch(fallbackIfNotFound(null)))?.isDirectory() === true) return;
+  await rm(path, { force: true });
+  await mkdir(path, { mode: 0o700 });
 }
 
 /**
