@@ -129,6 +129,25 @@ const CASES: readonly Case[] = [
   { name: 'asynchronous, as declared', situation: asynchronous, rule: null, reasons: [] },
   { name: 'synchronous, as declared', situation: on, rule: null, reasons: [] },
 
+  ...['', '*', 'ANY 1 ("pg2", "pg4")'].map((syncNames) => ({
+    name: `the setting was overridden with '${syncNames}'`,
+    situation: withPrimary(on, { syncNames }),
+    rule: 'sync-overridden',
+    sync: begun,
+  })),
+  {
+    name: 'the setting was overridden after the barrier',
+    situation: withState(asked, { sync: { ...begun, barrier: LSN } }),
+    rule: 'sync-overridden',
+    sync: begun,
+  },
+  {
+    name: 'a new primary can be replaced before its first guarantee',
+    situation: withPrimary(inForce(asked, { ...begun, isInitial: true }), { syncNames: null }),
+    rule: 'sync-changing',
+    because: /has applied the new synchronous_standby_names$/,
+  },
+
   // From asynchronous to synchronous.
   {
     name: 'enabling updates the state record first',

@@ -84,6 +84,20 @@ export const getCommitHolders = ({
 export const coversOnlyThisTerm = (sync: SyncReplicationState): boolean =>
   sync.guaranteed === null && getCommitHolders(sync) !== null;
 
+/**
+ * Whether the primary's `synchronous_standby_names` lets commits bypass the standbys on which the record
+ * relies. No value that the operator assigns does so, even during a change.
+ */
+export function isSyncOverridden(sync: SyncReplicationState, syncNames: string): boolean {
+  const relied = getCommitHolders(sync) ?? (sync.barrier === null ? null : sync.wanted);
+  if (relied === null || syncNames === renderSynchronousStandbyNames(sync.wanted)) return false;
+  const [, number = '0', names = ''] = /^ANY (\d+) \("(.*)"\)$/.exec(syncNames) ?? [];
+  return (
+    Number(number) < relied.number ||
+    names.split('", "').some((name) => !relied.names.includes(name))
+  );
+}
+
 export interface FailoverQuorum {
   readonly isMet: boolean;
   /** Explains which standbys must still answer, and why; empty if the quorum is met. */

@@ -10,7 +10,10 @@ import { type SyncReplicationSpec } from '../spec/spec';
 import { type ClusterState, type SyncReplicationState } from '../state';
 import {
   describeSyncSet,
+  getCommitHolders,
+  initialSyncState,
   isSameSyncSet,
+  isSyncOverridden,
   nextSyncStep,
   raisedSyncSet,
   type SyncStep,
@@ -92,7 +95,31 @@ function missingStandbys(view: ClusterView, report: PrimaryReport): readonly str
   );
 }
 
+function describeOverride(view: ClusterView): string | null {
+  const { sync, primary, leaderEpoch, cluster } = view.state;
+  const syncNames = reportOf(view)?.syncNames;
+  // A report that was built for an earlier leader can predate the record.
+  const isCurrent = view.primary?.report?.obeys?.leaderEpoch === leaderEpoch;
+  return syncNames != null && isCurrent && isSyncOverridden(sync, syncNames)
+    ? `synchronous_standby_names was changed to '${syncNames}' outside pgswarm, so the standbys may lack acknowledged commits. To restore it, run: pgswarm restart ${cluster} ${primary ?? ''}`
+    : null;
+}
+
 export const synchronousReplicationRules: readonly Rule[] = [
+  rule<string>({
+    id: 'sync-overridden',
+    section: 'synchronous',
+    about:
+      'Withdraws the durability guarantee if `synchronous_standby_names` was weakened on the primary outside pgswarm.',
+    when: describeOverride,
+    because: (message) => message,
+    steps: (message, { state }) =>
+      buildStateUpdateSteps(setSyncState(state, initialSyncState(state.sync.wanted)), {
+        summary: 'withdraw the durability guarantee',
+        message,
+      }),
+    condition: notSynchronous('SyncChanging'),
+  }),
   rule<SyncReplicationState>({
     id: 'sync-change',
     section: 'synchronous',
@@ -171,7 +198,7 @@ export const synchronousReplicationRules: readonly Rule[] = [
           ? `as soon as ${step.behind.join(' or ')} has caught up`
           : `once ${view.state.primary ?? 'the primary'} has applied the new synchronous_standby_names`;
       const meanwhile =
-        guaranteed === null && view.spec.replication.synchronous !== null
+        getCommitHolders(view.state.sync) === null && view.spec.replication.synchronous !== null
           ? '; until then, failover requires manual intervention'
           : '';
       return `every commit will be replicated to ${describeSyncSet(wanted)} ${until}${meanwhile}`;
