@@ -1,5 +1,6 @@
 /** Decides whether the cluster still needs a server that has been removed from the spec. */
 import { type BackupSummary } from '../backup/types';
+import { failoverPriority } from '../failover/priority';
 import { isReceivingWal } from '../replication/cascade';
 import { pendingRestartParameters } from '../restarts/pending';
 import { isReplicatingAsConfigured } from '../servers/following';
@@ -79,8 +80,10 @@ function findReplicationBlocker(server: ServerView, view: ClusterView): string |
   );
   if (joining !== undefined) return `${joining.name} is not replicating yet`;
   const { contract } = view.state;
+  // A standby with priority 0 is a peer only for as long as another one can be promoted.
   const unlisted = remaining.find(
     (each) =>
+      failoverPriority(each.name, view) > 0 &&
       each.spec.late === undefined &&
       isReceivingWal(each, view) &&
       contract?.peers.includes(each.name) === false,
