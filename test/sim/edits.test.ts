@@ -12,7 +12,7 @@ const SEEDS = 20;
 /** Seeds beyond those that have found a fault in the operator. */
 const REGRESSIONS = [
   216, 283, 346, 353, 360, 545, 546, 632, 1108, 1353, 1438, 1568, 2385, 2506, 2511, 2708, 3107,
-  3199, 3304, 3540, 4588, 560067, 624580, 628886,
+  3199, 3304, 3540, 4588, 560067, 624580, 628886, 1000070,
 ];
 
 const MUTANTS = [

@@ -32,10 +32,12 @@ import { installExchange } from './world/exchange';
 import { onSharedStorage, World, type Tracer } from './world/world';
 import { ReportedLoss } from './checkers/reported-loss';
 import { NoFalseRollback } from './checkers/rollbacks';
+import { drawLargeLayout, isLargeSeed } from './large';
+import { overrideSynchronousStandbys } from './override';
 
 export interface RunOptions {
   /** The number of servers; null lets the seed choose. */
-  readonly servers: 2 | 3 | null;
+  readonly servers: 2 | 3 | 4 | 5 | null;
   readonly trace: Tracer | null;
   /** The faults to choose from. By default, all faults are used. */
   readonly faults?: readonly string[];
@@ -85,6 +87,7 @@ const LATE_SHARE = 0.4;
 export const SMALL_MAX_LAG_BYTES = 4096;
 const SMALL_MAX_LAG_SHARE = 0.3;
 const SMALL_SWARM_SHARE = 0.15;
+const OVERRIDE_SHARE = 0.1;
 const SHARED_SHARE = 0.15;
 /** The replication topologies to choose from. Most have no cascading standbys. */
 const TREES: readonly Readonly<Record<string, Pick<ServerSpec, 'upstream'>>>[] = [
@@ -108,6 +111,11 @@ export function install(): void {
 }
 
 export async function runSeed(seed: number, options: RunOptions): Promise<Outcome> {
+  const isLarge = options.servers === null && isLargeSeed(seed);
+  return await runCluster(seed, isLarge ? { ...options, ...drawLargeLayout(seed) } : options);
+}
+
+async function runCluster(seed: number, options: RunOptions): Promise<Outcome> {
   install();
   const random = new Random(seed).fork('plan');
   // Capturing stack traces for the many expected errors would dominate the run time.
@@ -150,10 +158,11 @@ export async function runSeed(seed: number, options: RunOptions): Promise<Outcom
   if (options.faults === undefined) scheduleDelayedStandby(world, random.fork('late'));
   await injectFaults(world, random, { planned, forMs: faultsMs });
   if (options.invariant === undefined || options.invariant === 'L1') {
-    // A server that gave a promise or restarted must first wait for one lease duration.
-    const hasTree = world.spec.servers.some(({ upstream }) => upstream !== undefined);
-    const patienceMs = LIVENESS_MAX_MS + 2 * longestMs + (hasTree ? TREE_MAX_MS : 0);
-    await waitForConvergence(world, patienceMs, (what) => fail('L1', what));
+    await recover(world, longestMs, (what) => fail('L1', what));
+    if (options.faults === undefined && random.fork('override').chance(OVERRIDE_SHARE)) {
+      await overrideSynchronousStandbys(world, random);
+      await recover(world, longestMs, (what) => fail('L1', what));
+    }
   }
   observeDecisions(null);
   const { eventsRun: events, nowMs: simulatedMs } = world.scheduler;
@@ -176,6 +185,12 @@ export const checkersOf = (world: World, isOnlyBusy: boolean): readonly Checker[
   new Freshness(),
   ...(world.spec.sharedStorage === undefined ? [] : [new SharedData(world), new SavedWal(world)]),
 ];
+
+async function recover(world: World, ttlMs: number, fail: (what: string) => void): Promise<void> {
+  // A server that gave a promise or restarted must first wait for one lease duration.
+  const hasTree = world.spec.servers.some(({ upstream }) => upstream !== undefined);
+  await waitForConvergence(world, LIVENESS_MAX_MS + 2 * ttlMs + (hasTree ? TREE_MAX_MS : 0), fail);
+}
 
 async function waitForConvergence(
   world: World,

@@ -48,10 +48,13 @@ export function findDifference(world: World, findings: readonly RuleFinding[]): 
 }
 
 /** A cascading standby cannot acknowledge commits, so too few direct ones suspend the cascade. */
-function hasEnoughDirectStandbys({ servers, primary, replication }: Spec): boolean {
+function hasEnoughDirectStandbys({ servers, primary, replication, failover }: Spec): boolean {
   const direct = servers.filter(
     ({ name, upstream = primary, late }) =>
-      name !== primary && upstream === primary && late === undefined,
+      name !== primary &&
+      upstream === primary &&
+      late === undefined &&
+      failover.priorities[name] !== 0,
   );
   return direct.length >= (replication.synchronous?.number ?? 1);
 }
@@ -78,11 +81,13 @@ export function countNecessarySwitchovers(before: Spec, after: Spec): number {
   return before.primary === after.primary || placeOf(before) === placeOf(after) ? 2 : 1;
 }
 
-const isRegular = (name: string, { servers }: Spec): boolean =>
+const isRegular = (name: string, { servers, failover }: Spec): boolean =>
+  failover.priorities[name] !== 0 &&
   servers.every((each) => each.name !== name || each.late === undefined);
 
 /** Whether a file keeps its servers on different nodes, and has a standby that can be promoted. */
-const allowsFailover = ({ servers, primary }: Spec): boolean =>
+const allowsFailover = ({ servers, primary, failover }: Spec): boolean =>
+  failover.mode === 'automatic' &&
   new Set(servers.map(({ node }) => JSON.stringify(node))).size === servers.length &&
   servers.some(({ name, late }) => name !== primary && late === undefined);
 

@@ -2,9 +2,28 @@
 import { validateDocument } from '../../../src/adapters/files/documents';
 import { type Spec } from '../../../src/core/spec/spec';
 import { type Random } from '../kernel/random';
+import { FIVE_NODES } from '../large';
 
-const NAMES = ['pg1', 'pg2', 'pg3', 'pg4', 'pg5', 'pg6'];
-const NODES = ['n1', 'n2', 'n3'];
+export interface Bounds {
+  readonly names: readonly string[];
+  readonly nodes: readonly string[];
+  readonly counts: readonly number[];
+  readonly variesFailover: boolean;
+}
+
+export const SMALL: Bounds = {
+  names: ['pg1', 'pg2', 'pg3', 'pg4', 'pg5', 'pg6'],
+  nodes: ['n1', 'n2', 'n3'],
+  counts: [1, 2, 2, 3, 3, 3],
+  variesFailover: false,
+};
+
+export const LARGE: Bounds = {
+  names: [...SMALL.names, 'pg7', 'pg8'],
+  nodes: FIVE_NODES,
+  counts: [2, 3, 3, 4, 4],
+  variesFailover: true,
+};
 
 interface ServerEntry {
   readonly name: string;
@@ -42,9 +61,13 @@ export interface ClusterFile {
 }
 
 /** Returns a valid file. If `before` is given, the file keeps some of its parts. */
-export function generateFile(random: Random, before: ClusterFile | null): ClusterFile {
+export function generateFile(
+  random: Random,
+  before: ClusterFile | null,
+  bounds: Bounds,
+): ClusterFile {
   for (;;) {
-    const servers = generateServers(random, before?.servers ?? []);
+    const servers = generateServers(random, before?.servers ?? [], bounds);
     const keeps = (share: number): boolean => before !== null && random.chance(share);
     const primary = (keeps(0.4) ? before?.primary : undefined) ?? random.pick(servers).name;
     const sections = Object.fromEntries(
@@ -53,6 +76,7 @@ export function generateFile(random: Random, before: ClusterFile | null): Cluste
         keeps(0.6) ? before?.sections[name] : random.pick(values),
       ]),
     );
+    if (bounds.variesFailover) sections['failover'] = generateFailover(random, servers);
     const document = {
       apiVersion: 'pgswarm.dev/v1',
       kind: 'PostgresCluster',
@@ -66,22 +90,33 @@ export function generateFile(random: Random, before: ClusterFile | null): Cluste
   }
 }
 
-function generateServers(random: Random, before: readonly ServerEntry[]): readonly ServerEntry[] {
-  const count = random.pick([1, 2, 2, 3, 3, 3]);
+const generateFailover = (random: Random, servers: readonly ServerEntry[]): unknown => ({
+  mode: random.chance(0.15) ? 'manual' : 'automatic',
+  priorities: Object.fromEntries(
+    servers.map(({ name }) => [name, random.pick([0, 100, 100, 200])]),
+  ),
+});
+
+function generateServers(
+  random: Random,
+  before: readonly ServerEntry[],
+  { names, nodes, counts }: Bounds,
+): readonly ServerEntry[] {
+  const count = random.pick(counts);
   const keptShare = random.pick([0, 0.6, 0.6, 1]);
   const servers = before
     .filter(() => random.chance(keptShare))
     .slice(0, count)
     .map(({ name, node, port }) => ({
       name,
-      node: random.chance(0.05) ? { hostname: random.pick(NODES) } : node,
+      node: random.chance(0.05) ? { hostname: random.pick(nodes) } : node,
       port: random.chance(0.1) ? random.pick([5432, 5433]) : port,
     }));
   while (servers.length < count) {
     const taken = [...before, ...servers].map(({ name }) => name);
-    const free = NODES.filter((each) => servers.every(({ node }) => node.hostname !== each));
+    const free = nodes.filter((each) => servers.every(({ node }) => node.hostname !== each));
     servers.push({
-      name: random.pick(NAMES.filter((name) => !taken.includes(name))),
+      name: random.pick(names.filter((name) => !taken.includes(name))),
       node: { hostname: random.pick(free) },
       port: random.chance(0.2) ? 5433 : 5432,
     });

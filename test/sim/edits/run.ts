@@ -6,11 +6,12 @@ import { planReconciliation } from '../../../src/core/forecast';
 import { simulateParameterChange } from '../../../src/core/spec/parameter-changes';
 import { type Spec } from '../../../src/core/spec/spec';
 import { Random } from '../kernel/random';
+import { isLargeSeed } from '../large';
 import { observeDecisions } from '../probe';
 import { checkersOf, install, type Outcome, type Violation } from '../run';
 import { World, type Tracer } from '../world/world';
 import { countNecessarySwitchovers, findDifference, isFailoverOwed } from './expectations';
-import { generateFile } from './files';
+import { generateFile, LARGE, SMALL } from './files';
 import { EditObserver, listPlannedWork, SWITCHOVER } from './observer';
 
 /** Longer than any pause that an edit may cause, so that a commit that waits for a clone shows. */
@@ -29,10 +30,17 @@ export async function runEditSeed(seed: number, trace: Tracer | null): Promise<O
   install();
   Error.stackTraceLimit = trace === null ? 0 : 20;
   const random = new Random(seed).fork('edits');
-  const first = generateFile(random, null);
-  const between = random.chance(0.25) ? generateFile(random, first) : null;
-  const second = generateFile(random, between ?? first);
-  const world = new World({ seed, spec: first.spec, trace });
+  const bounds = isLargeSeed(seed) ? LARGE : SMALL;
+  const first = generateFile(random, null, bounds);
+  const between = random.chance(0.25) ? generateFile(random, first, bounds) : null;
+  const second = generateFile(random, between ?? first, bounds);
+  const world = new World({
+    seed,
+    spec: first.spec,
+    trace,
+    nodes: bounds.nodes,
+    managers: SMALL.nodes,
+  });
   let violation: Violation | null = null;
   const fail: Fail = (invariant, what) => {
     violation ??= { seed, atMs: Math.round(world.scheduler.nowMs), invariant, what };

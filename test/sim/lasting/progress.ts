@@ -143,7 +143,8 @@ export class Progress {
         raft.isServing(node.name) &&
         this.#open.every((each) => each.node !== node || each.fault.sparesOperator === true),
     );
-    const needed = spec.replication.synchronous?.durability === 'required' ? 2 : 1;
+    const { synchronous } = spec.replication;
+    const needed = synchronous?.durability === 'required' ? synchronous.number + 1 : 1;
     return hasOperator && this.#survivors().length >= needed;
   }
 
