@@ -156,7 +156,9 @@ export class ImageClient {
       this.#docker.get('/info') as Promise<InfoResponse>,
       this.#docker.get('/nodes') as Promise<readonly NodeResponse[]>,
     ]);
-    const all = nodes.map(({ ID: id, Description: { Hostname: name } }) => ({ id, name }));
+    const all = nodes.flatMap(({ ID: id, Description: { Hostname: name } }) =>
+      name === undefined ? [] : { id, name },
+    );
     return { own: info.Swarm?.NodeID ?? '', all };
   }
 
@@ -232,5 +234,6 @@ interface ServiceResponse {
 
 interface NodeResponse {
   readonly ID: string;
-  readonly Description: { readonly Hostname: string };
+  /** The entry of a failed `docker swarm join` has no host name. */
+  readonly Description: { readonly Hostname?: string };
 }

@@ -102,7 +102,10 @@ async function querySwarm(
   ]);
   return {
     seenAtMs,
-    nodes: nodes.map(parseDockerNode).toSorted((a, b) => a.hostname.localeCompare(b.hostname)),
+    nodes: nodes
+      .filter(hasJoined)
+      .map(parseDockerNode)
+      .toSorted((a, b) => a.hostname.localeCompare(b.hostname)),
     networks: networks.map(parseDockerNetwork).toSorted(byName),
     services,
     secrets,
@@ -110,6 +113,10 @@ async function querySwarm(
     networkNames: services.some(joinsNetworks) ? await listNetworkNames(docker) : [],
   };
 }
+
+/** A failed `docker swarm join` leaves an entry, which matters only if it is a member of Raft. */
+const hasJoined = ({ Description, ManagerStatus }: DockerNodeResponse): boolean =>
+  Description.Hostname !== undefined || ManagerStatus != null;
 
 const joinsNetworks = ({ Spec: spec }: ServiceResponse): boolean =>
   spec.Labels?.[JOINS_NETWORKS_LABEL] !== undefined;
@@ -175,7 +182,8 @@ export interface DockerNodeResponse {
     readonly Availability: string;
     readonly Role: string;
   };
-  readonly Description: { readonly Hostname: string };
+  /** A node has no host name until it has reported to a manager. */
+  readonly Description: { readonly Hostname?: string };
   readonly Status: { readonly State: string; readonly Addr?: string };
   readonly ManagerStatus?: {
     readonly Addr?: string;
@@ -232,7 +240,7 @@ const byName = (a: { readonly name: string }, b: { readonly name: string }): num
 export function parseDockerNode(node: DockerNodeResponse): ObservedNode {
   return {
     id: node.ID,
-    hostname: node.Description.Hostname,
+    hostname: node.Description.Hostname ?? node.ID,
     labels: node.Spec.Labels ?? {},
     state: node.Status.State,
     availability: node.Spec.Availability,

@@ -29,6 +29,8 @@ export async function listRunningOperators(docker: Docker): Promise<readonly Ope
       status.State === 'running' &&
       node?.Status.State === 'ready' &&
       node.ManagerStatus?.Reachability !== 'unreachable';
-    return isUp && address !== undefined ? [{ node: node.Description.Hostname, address }] : [];
+    return isUp && address !== undefined
+      ? [{ node: node.Description.Hostname ?? node.ID, address }]
+      : [];
   });
 }
