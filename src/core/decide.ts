@@ -175,6 +175,26 @@ function applicableRules({ situation, state }: ClusterView): readonly Rule[] {
   return RULES.filter(({ id }) => isRollbackRule(id) || RULES_ALLOWED_DURING_ROLLBACK.includes(id));
 }
 
+/** These blocking rules can wait indefinitely for a server whose service is missing or misplaced. */
+const WAITS_FOR_SERVERS = ['failover-await', 'promotion-await', 'major-upgrade-await'];
+const REPAIR_RULES = swarmObjectRules.filter(({ id }) =>
+  ['network-create', 'secrets-create', 'services-create', 'service-update'].includes(id),
+);
+
+/** Finds steps that let a server start, without stopping one that is reporting. */
+function findServiceRepair(view: ClusterView): Omit<Decision, 'findings'> | null {
+  if (view.state.paused !== null) return null;
+  const stopsServer = (step: ReconcileStep): boolean =>
+    step.kind === 'update-service' &&
+    view.servers.some(({ name, report }) => name === step.service.server && report !== null);
+  for (const { id, evaluate } of REPAIR_RULES) {
+    const outcome = evaluate(view);
+    if (outcome === null || outcome.steps.some(stopsServer)) continue;
+    return { rule: id, because: outcome.because, steps: outcome.steps };
+  }
+  return null;
+}
+
 /**
  * Evaluates the rules. If the cluster is paused, problems are still reported, but the only rules
  * that may act are those that handle a rollback, end a cutover or record a result.
@@ -190,7 +210,10 @@ function evaluate(view: ClusterView): Decision {
       return { rule: id, because, steps, findings };
     }
     findings.push({ rule: id, because, condition });
-    if (blocks) break;
+    if (!blocks) continue;
+    const repair = WAITS_FOR_SERVERS.includes(id) ? findServiceRepair(view) : null;
+    if (repair !== null) return { ...repair, findings };
+    break;
   }
   const [first] = findings;
   return first === undefined
