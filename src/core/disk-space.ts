@@ -16,6 +16,8 @@ export interface VolumeMeasurement {
   readonly bytesPerSecond: number | null;
   /** The rate for the forecast, which excludes short bursts. Defaults to `bytesPerSecond`. */
   readonly trendBytesPerSecond?: number;
+  /** The total is 0 on a file system that has no fixed number of inodes. */
+  readonly inodes?: { readonly total: number; readonly free: number };
 }
 
 const MEGABYTE = 1024 * 1024;
@@ -36,6 +38,7 @@ const FORECAST_WARNING_MS = 60 * 60_000;
  * disk usage grows quickly at first and then levels off.
  */
 const NEARLY_EMPTY_FRACTION = 0.75;
+const AMPLE_INODES = 100_000;
 
 /** The free-space threshold of each stage, in bytes, for a volume of this size. */
 export function freeSpaceThresholds(
@@ -68,12 +71,37 @@ export function classifyVolumeSpace(
       stage === 'tight' && fullInMs !== null && fullInMs < FORECAST_WARNING_MS * thresholdFactor;
     return isSoon || freeBytes - Math.min(lost, limits.tight) < limits[stage] * thresholdFactor;
   };
-  return { sizeBytes, freeBytes, fullInMs, stage: STAGES.find(isIn) ?? 'ample' };
+  const stage = STAGES.find(isIn);
+  const freeInodes = findScarceInodes(measurement, previousStage);
+  return freeInodes === null
+    ? { sizeBytes, freeBytes, fullInMs, stage: stage ?? 'ample' }
+    : { sizeBytes, freeBytes, fullInMs, stage: stage ?? 'tight', freeInodes };
+}
+
+/**
+ * Returns the number of free inodes if it is low. That is only a warning, because neither dropping
+ * slots nor blocking writes would free many of them.
+ */
+function findScarceInodes(
+  { inodes }: VolumeMeasurement,
+  previousStage: DiskSpaceLevel,
+): number | null {
+  if (inodes === undefined) return null;
+  const limit = Math.min(0.05 * inodes.total, AMPLE_INODES);
+  return inodes.free < limit * (previousStage === 'ample' ? 1 : HYSTERESIS_FACTOR)
+    ? inodes.free
+    : null;
 }
 
 /** Formats disk space, such as `512MB of 20GB free, full in about 40m at the current rate`. */
-export function describeVolumeSpace({ freeBytes, sizeBytes, fullInMs }: VolumeSpace): string {
-  const free = `${formatRoughSize(freeBytes)} of ${formatRoughSize(sizeBytes)} free`;
+export function describeVolumeSpace({
+  freeBytes,
+  sizeBytes,
+  fullInMs,
+  freeInodes,
+}: VolumeSpace): string {
+  const inodes = freeInodes === undefined ? '' : `, low on inodes (${freeInodes} free)`;
+  const free = `${formatRoughSize(freeBytes)} of ${formatRoughSize(sizeBytes)} free${inodes}`;
   return fullInMs === null
     ? free
     : `${free}, full in about ${formatRoughDuration(fullInMs)} at the current rate`;

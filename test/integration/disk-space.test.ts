@@ -132,6 +132,21 @@ describe('a server whose data volume fills up', () => {
     await untilReserved();
   });
 
+  it('warns if the volume has free space but few inodes', async () => {
+    const { files, ffree } = statfsSync(pg1.volume);
+    const setInodes = (count: number): unknown =>
+      execFileSync('mount', ['-o', `remount,nr_inodes=${count}`, pg1.volume]);
+    setInodes(files - ffree + 20);
+    await leader.until(
+      'pg1',
+      ({ dataVolume }) => dataVolume?.stage === 'tight' && dataVolume.freeInodes !== undefined,
+      20_000,
+    );
+    await insert();
+    setInodes(files);
+    await untilStage('ample');
+  });
+
   it('pauses WAL archiving for the requested time', async () => {
     leader.archivePauseMs = 60_000;
     const pausedLeftMs = ({ archive }: Report): number => archive?.pausedLeftMs ?? 0;

@@ -31,6 +31,8 @@ export interface VolumeSpace {
    */
   readonly fullInMs: number | null;
   readonly stage: DiskSpaceLevel;
+  /** Set only if few inodes are left. Without one, no file can be created. */
+  readonly freeInodes?: number;
   /** Set if the file system loses its contents when the node restarts. */
   readonly isInMemory?: true;
 }

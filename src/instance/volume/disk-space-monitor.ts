@@ -127,6 +127,7 @@ export class DiskSpaceMonitor implements Worker {
       freeBytes,
       bytesPerSecond,
       trendBytesPerSecond,
+      inodes: { total: found.files, free: found.ffree },
     };
     const before = this.#space?.stage ?? 'ample';
     this.#space = {
