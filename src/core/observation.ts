@@ -152,6 +152,10 @@ export interface ObservedNode {
   readonly isManager: boolean;
   /** Whether the node is Swarm's Raft leader; absent if unknown. */
   readonly isSwarmLeader?: boolean;
+  /** Whether this manager takes no part in Raft, which can happen although its state is `ready`. */
+  readonly isOutOfRaft?: boolean;
+  /** Whether this manager is known to run no operator. */
+  readonly lacksOperator?: boolean;
   /** The node address that clients use to connect to published ports. */
   readonly address: string;
 }

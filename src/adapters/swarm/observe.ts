@@ -1,5 +1,6 @@
 /** Reads the Swarm state relevant to one cluster or to all clusters. */
-import { CLUSTER_LABEL } from '../../core/names';
+import { hasErrorCode } from '../../core/errors';
+import { CLUSTER_LABEL, OPERATOR_SERVICE } from '../../core/names';
 import {
   type ObservedImageCheck,
   type ObservedNetwork,
@@ -93,18 +94,19 @@ async function querySwarm(
   // Record the timestamp before querying, so that the data never appears fresher than it is.
   const seenAtMs = nowMs();
   const query = { filters: { label: [label] } };
-  const [nodes, services, networks, secrets, tasks] = await Promise.all([
+  const [nodes, services, networks, secrets, tasks, operatorNodes] = await Promise.all([
     docker.get('/nodes') as Promise<DockerNodeResponse[]>,
     docker.get('/services', { query }) as Promise<ServiceResponse[]>,
     docker.get('/networks') as Promise<DockerNetworkResponse[]>,
     docker.get('/secrets', { query }) as Promise<SecretResponse[]>,
     docker.get('/tasks', { query }) as Promise<TaskResponse[]>,
+    listOperatorNodes(docker),
   ]);
   return {
     seenAtMs,
     nodes: nodes
       .filter(hasJoined)
-      .map(parseDockerNode)
+      .map((node) => ({ ...parseDockerNode(node), ...findManagerFaults(node, operatorNodes) }))
       .toSorted((a, b) => a.hostname.localeCompare(b.hostname)),
     networks: networks.map(parseDockerNetwork).toSorted(byName),
     services,
@@ -117,6 +119,31 @@ async function querySwarm(
 /** A failed `docker swarm join` leaves an entry, which matters only if it is a member of Raft. */
 const hasJoined = ({ Description, ManagerStatus }: DockerNodeResponse): boolean =>
   Description.Hostname !== undefined || ManagerStatus != null;
+
+/** Returns the IDs of the nodes that run an operator, or null if the operators have no service. */
+async function listOperatorNodes(docker: Docker): Promise<readonly string[] | null> {
+  const query = { filters: { service: [OPERATOR_SERVICE], 'desired-state': ['running'] } };
+  try {
+    const tasks = (await docker.get('/tasks', { query })) as TaskResponse[];
+    return tasks
+      .filter(({ Status }) => Status.State === 'running')
+      .flatMap(({ NodeID }) => NodeID ?? []);
+  } catch (error) {
+    if (hasErrorCode(error, 'NotFound')) return null;
+    throw error;
+  }
+}
+
+function findManagerFaults(
+  { ID, Spec, ManagerStatus }: DockerNodeResponse,
+  operatorNodes: readonly string[] | null,
+): Pick<ObservedNode, 'isOutOfRaft' | 'lacksOperator'> {
+  if (Spec.Role !== 'manager') return {};
+  return {
+    isOutOfRaft: ManagerStatus == null || ManagerStatus.Reachability === 'unreachable',
+    lacksOperator: operatorNodes?.includes(ID) === false,
+  };
+}
 
 const joinsNetworks = ({ Spec: spec }: ServiceResponse): boolean =>
   spec.Labels?.[JOINS_NETWORKS_LABEL] !== undefined;

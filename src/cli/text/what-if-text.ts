@@ -106,7 +106,7 @@ function facts(
           'also affected: the Swarm leader (the cluster state cannot change until a new leader is elected)',
         ]
       : []),
-    ...(isLeadingOperatorLost && managers.haveQuorum
+    ...(isLeadingOperatorLost && managers.haveQuorum && outcome.outcome !== 'waits'
       ? ['also affected: the operator leader (another operator would take over within 7 s)']
       : []),
     ...neighbours.map(({ cluster, server, isPrimary }) => {

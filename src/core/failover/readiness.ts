@@ -1,7 +1,11 @@
 /** Warns while the primary is running but could not be replaced, although the spec asks for that. */
 import { hasDelayedReplay } from '../replication/delayed';
 import { type ClusterView } from '../situation';
-import { computeManagerQuorum, describeManagerQuorum } from '../what-if/managers';
+import {
+  computeManagerQuorum,
+  describeManagerQuorum,
+  describeMissingOperators,
+} from '../what-if/managers';
 import { evaluateFailoverCandidates } from './candidates';
 import { isFencingQuorumReachable } from './fencing-quorum';
 import { failoverPriority } from './priority';
@@ -27,11 +31,7 @@ function findManagerObstacle({ swarm, primary }: ClusterView): string | null {
   const quorum = computeManagerQuorum(nodes, [own]);
   if (quorum.all < 3) return null;
   if (!quorum.haveQuorum) return `the Swarm would have ${describeManagerQuorum(quorum)}`;
-  const hasOperator = nodes.some(
-    ({ id, isManager, state, availability }) =>
-      id !== own && isManager && state === 'ready' && availability !== 'drain',
-  );
-  return hasOperator ? null : 'the other managers are drained, so they run no operator';
+  return describeMissingOperators(nodes, [own]);
 }
 
 function findClusterObstacle(view: ClusterView): string | null {

@@ -17,7 +17,12 @@ import { buildClusterView } from '../build-view';
 import { type ClusterState } from '../state';
 import { describeSyncSet } from '../replication/sync';
 import { type FailureTargets } from './failure-targets';
-import { describeManagerQuorum, computeManagerQuorum, type ManagerQuorum } from './managers';
+import {
+  describeManagerQuorum,
+  describeMissingOperators,
+  computeManagerQuorum,
+  type ManagerQuorum,
+} from './managers';
 import { estimateLeaderLossDowntime } from './leader-loss';
 import { simulateFailure, type SimulatedDecision, type FailureSimulation } from './simulate';
 import { findMissingPeers, listWriteBlockersWithoutQuorum } from './quorum-loss';
@@ -97,7 +102,10 @@ export function predictFailureImpact(
   const nodes = situation.observation.swarm?.nodes ?? [];
   const gone = nodes.filter(({ id }) => lost.nodes.includes(id));
   const managers = computeManagerQuorum(nodes, lost.nodes);
-  const simulation = managers.haveQuorum ? simulateFailure(situation, named) : null;
+  const obstacle = managers.haveQuorum
+    ? describeMissingOperators(nodes, lost.nodes)
+    : describeManagerQuorum(managers);
+  const simulation = obstacle === null ? simulateFailure(situation, named) : null;
   const place = {
     lost: named,
     primary: state.primary,
@@ -119,12 +127,13 @@ export function predictFailureImpact(
       ? predictFailover(simulation, end, {
           state,
           managers,
+          obstacle,
           stalled: [...stalled, ...listPausedStandbys(view, end)],
           fault: classifyFault(place),
         })
       : predictSurvivingPrimary(end, {
           state,
-          managers,
+          obstacle,
           lost,
           stalled,
           fault: classifyFault(place),
@@ -163,10 +172,11 @@ const NO_CHANGE = { successor: null, outage: null, loss: null };
 function predictFailover(
   simulation: FailureSimulation | null,
   end: ClusterView | null,
-  { state, managers, stalled, fault }: Omit<Survivor, 'lost'>,
+  { state, managers, obstacle, stalled, fault }: Omit<Survivor, 'lost'>,
 ): Verdict {
   if (simulation === null || end === null) {
-    const because = `${describeManagerQuorum(managers)}; failover is not possible until quorum is restored`;
+    const remedy = managers.haveQuorum ? 'an operator starts' : 'quorum is restored';
+    const because = `${obstacle ?? ''}; failover is not possible until ${remedy}`;
     return { outcome: 'waits', because, ...NO_CHANGE };
   }
   const { primary, spec } = end;
@@ -264,6 +274,8 @@ function describeBlockingSyncSet(
 interface Survivor {
   readonly state: ClusterState;
   readonly managers: ManagerQuorum;
+  /** Why no operator could act after the failure, or null if one could. */
+  readonly obstacle: string | null;
   readonly lost: FailureTargets;
   readonly stalled: readonly string[];
   readonly fault: FailureScenario;
@@ -271,10 +283,10 @@ interface Survivor {
 
 function predictSurvivingPrimary(
   end: ClusterView | null,
-  { state, managers, lost, stalled, fault }: Survivor,
+  { state, obstacle, lost, stalled, fault }: Omit<Survivor, 'managers'>,
 ): Verdict {
   const primary = state.primary ?? '';
-  if (end === null) return withoutOperator(state, managers, lost.servers);
+  if (end === null) return withoutOperator(state, obstacle ?? '', lost.servers);
   const awaited = describeBlockingSyncSet(end, stalled);
   if (awaited !== null) {
     const because = `commits block until enough synchronous standbys are available (${awaited})`;
@@ -290,17 +302,17 @@ function predictSurvivingPrimary(
 }
 
 /**
- * Predicts the outcome when the Swarm loses quorum. In that case, the operator cannot change the
+ * Predicts the outcome when the Swarm loses quorum or its last operator. Nothing can then change the
  * primary's lease settings or the synchronous standbys.
  */
 function withoutOperator(
   { primary, contract, sync: { wanted: sync } }: ClusterState,
-  managers: ManagerQuorum,
+  obstacle: string,
   lost: readonly string[],
 ): Verdict {
   const verdict = (outcome: FailureOutcome, text: string): Verdict => ({
     outcome,
-    because: `${describeManagerQuorum(managers)}; ${primary ?? ''} ${text}`,
+    because: `${obstacle}; ${primary ?? ''} ${text}`,
     ...NO_CHANGE,
   });
   const obstacles = listWriteBlockersWithoutQuorum({ primary, contract, sync }, lost);
