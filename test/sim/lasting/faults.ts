@@ -8,6 +8,8 @@ export interface LastingFault {
   readonly name: string;
   /** Whether the node's operator keeps working. */
   readonly sparesOperator?: true;
+  /** Whether the operator must repair the damage itself, so that the fault does not stay open. */
+  readonly isMomentary?: true;
   readonly begin: (node: SimNode, world: World) => Heal;
 }
 

@@ -6,7 +6,7 @@ import { type Spec } from '../../../src/core/spec/spec';
 import { Random } from '../kernel/random';
 import { runSeed, type Outcome, type RunOptions } from '../run';
 import { type World } from '../world/world';
-import { LASTING_FAULTS, type OpenFault } from './faults';
+import { LASTING_FAULTS, type LastingFault, type OpenFault } from './faults';
 import { Progress } from './progress';
 
 const FIVE = ['n1', 'n2', 'n3', 'n4', 'n5'];
@@ -30,6 +30,7 @@ const WRITE_PATIENCE_MS = 25_000;
 export async function runLastingSeed(
   seed: number,
   options: Pick<RunOptions, 'servers' | 'trace'>,
+  faults = LASTING_FAULTS,
 ): Promise<Outcome> {
   const random = new Random(seed).fork('lasting');
   const steps: string[] = [];
@@ -42,7 +43,7 @@ export async function runLastingSeed(
     world.changeSpec((spec) => ({ ...spec, failover: { ...failover, mode, priorities } }));
     await world.scheduler.runFor(4_000);
     for (let left = random.integer(2, 4); left > 0; left -= 1) {
-      const step = takeStep(world, random, open);
+      const step = takeStep(world, random, open, faults);
       world.trace('fault', () => step);
       steps.push(step);
       if (left > 1) await pause(world, random);
@@ -64,7 +65,12 @@ export async function runLastingSeed(
   return { ...outcome, faults: steps };
 }
 
-function takeStep(world: World, random: Random, open: OpenFault[]): string {
+function takeStep(
+  world: World,
+  random: Random,
+  open: OpenFault[],
+  faults: readonly LastingFault[],
+): string {
   const primary = world.server(world.state!.primary!)!;
   if (random.chance(open.length * 0.25)) {
     const { node, fault, heal } = open.splice(random.integer(0, open.length - 1), 1)[0]!;
@@ -78,9 +84,10 @@ function takeStep(world: World, random: Random, open: OpenFault[]): string {
   }
   const node = random.chance(0.5) ? primary.node : random.pick(world.nodes);
   const fault = random.pick(
-    LASTING_FAULTS.filter((each) => !open.some((had) => had.node === node && had.fault === each)),
+    faults.filter((each) => !open.some((had) => had.node === node && had.fault === each)),
   );
-  open.push({ node, fault, heal: fault.begin(node, world) });
+  const heal = fault.begin(node, world);
+  if (fault.isMomentary !== true) open.push({ node, fault, heal });
   return `${node.name}: ${fault.name}`;
 }
 

@@ -20,10 +20,13 @@ const REPLACED_MS = { min: 1_000, max: 10_000 };
 export class SimNode {
   readonly name: string;
   readonly clock: MachineClock;
+  /** Swarm's ID for the node. */
+  id: string;
   readonly #world: World;
   readonly #operatorAddress: string;
   #isUp = true;
   #isDrained = false;
+  #lacksOperator = false;
   #freezes = 0;
   readonly #frozenContainers: (readonly (readonly [SimServer, Container | null])[])[] = [];
   #operator: RunningOperator | null = null;
@@ -35,6 +38,7 @@ export class SimNode {
   constructor(name: string, operatorAddress: string, world: World) {
     const random = world.random.fork(`clock ${name}`);
     this.name = name;
+    this.id = `id-${name}`;
     this.#operatorAddress = operatorAddress;
     this.#world = world;
     // Two disciplined clocks drift apart by 1000 ppm at most.
@@ -156,6 +160,24 @@ export class SimNode {
     return this.#isDrained;
   }
 
+  /** Joins the Swarm again after Docker has crashed. The node keeps its volumes, but gets a new ID. */
+  rejoin(): void {
+    this.id = this.#world.newId(`id-${this.name}`);
+    this.#world.swarm.setNode(this.name, { id: this.id });
+    for (const server of this.#servers) {
+      server.container?.vanish();
+      server.run(null);
+    }
+    this.killOperator();
+  }
+
+  /** Makes Swarm reject the operator's task, as it does if the node lacks the image. */
+  setOperatorRejected(lacksOperator: boolean): void {
+    this.#lacksOperator = lacksOperator;
+    this.#world.swarm.setNode(this.name, { lacksOperator });
+    this.applyRole();
+  }
+
   killOperator(): void {
     if (this.#operatorProcess?.isAlive !== true) return;
     this.#note('its operator is killed');
@@ -195,7 +217,7 @@ export class SimNode {
   }
 
   #startOperator(): void {
-    if (!this.#world.isManager(this.name)) return;
+    if (!this.#world.isManager(this.name) || this.#lacksOperator) return;
     const { scheduler, random } = this.#world;
     const process = this.newProcess(`operator@${this.name}`, true);
     this.#operatorProcess = process;

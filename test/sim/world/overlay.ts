@@ -22,6 +22,7 @@ export function overlayTransportOf(world: World, process: SimProcess): OverlayTr
       new Promise((resolve, reject) => {
         const running = swarm.nodes
           .filter(({ isManager, state }) => isManager && state === 'ready')
+          .filter(({ lacksOperator }) => lacksOperator !== true)
           .map(({ hostname, address }) => ({ node: hostname, address }));
         if (raft.isServing(host)) process.after(LIST_MS, () => resolve(running));
         else process.after(LIST_TIMEOUT_MS, () => reject(new Error('the Swarm has no leader')));

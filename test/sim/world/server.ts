@@ -147,7 +147,7 @@ export class SimServer {
     world.swarm.setTask({
       id: taskId,
       service: service.name,
-      nodeId: `id-${this.node.name}`,
+      nodeId: this.node.id,
       state: 'running',
       desiredState: 'running',
       error: null,

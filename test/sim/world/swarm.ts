@@ -63,6 +63,11 @@ export class SimSwarm {
     this.announce('node', name);
   }
 
+  /** Simulates `docker service rm`. */
+  removeService(name: string): void {
+    this.#apply({ kind: 'remove-service', id: name, name });
+  }
+
   setTask(task: ObservedTask): void {
     this.#tasks.set(task.id, task);
     this.announce('container', task.id);

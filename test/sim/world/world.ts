@@ -257,7 +257,7 @@ export class World {
       this.swarm.setTask({ ...task, error: null, createdAt });
       return;
     }
-    const node = this.nodes.find(({ name }) => !isRemoved && `id-${name}` === nodeId);
+    const node = this.nodes.find(({ id }) => !isRemoved && id === nodeId);
     const before = this.server(service.server);
     if (before?.isScheduled === true && !isRemoved) {
       this.happen({ kind: 'updated', server: service.server });

@@ -1,0 +1,15 @@
+import { expect } from 'chai';
+import { FAMILIES } from './families';
+
+describe('clusters whose Swarm is being administered', () => {
+  for (const [seed, title] of [
+    [2, 'predict no failover if the other managers run no operator'],
+    [6862, 'recreate the service of a server that is being promoted'],
+    [11081, 'complete a promotion on a node that has rejoined with a new ID'],
+  ] as const) {
+    it(title, async () => {
+      const { violation } = await FAMILIES.swarm(seed, { servers: null, trace: null });
+      expect(violation, `npm run sim -- --swarm --replay ${seed} --trace`).to.equal(null);
+    });
+  }
+});

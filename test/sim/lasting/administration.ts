@@ -1,0 +1,40 @@
+/** What administrators and their clean-up jobs do to a Swarm. */
+import { serviceName } from '../../../src/core/names';
+import { CONTAINER_REMOVED, POWER_LOST, type LastingFault } from './faults';
+
+const NO_REPAIR = (): void => undefined;
+
+export const ADMINISTRATION_FAULTS: readonly LastingFault[] = [
+  CONTAINER_REMOVED,
+  POWER_LOST,
+  {
+    name: 'container killed and service removed',
+    isMomentary: true,
+    begin: ({ servers }, { swarm, cluster }) => {
+      for (const { name, container } of servers) {
+        container?.vanish();
+        swarm.removeService(serviceName(cluster, name));
+      }
+      return NO_REPAIR;
+    },
+  },
+  {
+    name: 'rejoined with a new ID',
+    isMomentary: true,
+    begin: (node) => {
+      node.rejoin();
+      return NO_REPAIR;
+    },
+  },
+  {
+    name: "operator's image missing on the other nodes",
+    sparesOperator: true,
+    begin: (node, { nodes }) => {
+      const others = nodes.filter((each) => each !== node);
+      for (const each of others) each.setOperatorRejected(true);
+      return () => {
+        for (const each of others) each.setOperatorRejected(false);
+      };
+    },
+  },
+];
