@@ -63,6 +63,12 @@ const HUNTS: readonly FixedLife[] = [
     'upgrade.1',
   ),
   found(
+    'blocked-promotion',
+    'a query on the standby would block its promotion',
+    '2,18,asynchronous,none,none',
+    'failover.7 failover.8',
+  ),
+  found(
     'lost-data',
     'a single server loses its volumes',
     SINGLE,
