@@ -74,6 +74,7 @@ export const DOCUMENTED_COMMANDS: Readonly<Record<string, readonly string[]>> = 
     'pgswarm upgrade orders',
     'pgswarm install --no-page --metrics-port off',
     'pgswarm install --page',
+    'pgswarm install --revoke-page-links',
     'pgswarm install',
   ],
   'the root key': [

@@ -31,7 +31,9 @@ const partition =
 
 async function killNodes(lab: Lab, nodes: readonly string[]): Promise<Heal> {
   await Promise.all(nodes.map((node) => lab.kill(node)));
-  return async () => void (await Promise.all(nodes.map((node) => lab.start(node))));
+  return async () => {
+    await Promise.all(nodes.map((node) => lab.start(node)));
+  };
 }
 
 const cutStore: Fault = async ({ lab, storePort }) => {

@@ -1,6 +1,6 @@
 /** Passes every combination of three kinds of Docker node entries through the Swarm adapter. */
 import { expect } from 'chai';
-import { type Docker } from '../../src/adapters/swarm/docker';
+import { Docker } from '../../src/adapters/swarm/docker';
 import { observeSwarm, type DockerNodeResponse } from '../../src/adapters/swarm/observe';
 import { buildClusterView } from '../../src/core/build-view';
 import { describeUnavailableFailover } from '../../src/core/failover/readiness';
@@ -42,9 +42,9 @@ async function observe(kinds: readonly Kind[]): Promise<readonly ObservedNode[]>
     NodeID: `id-n${index + 1}`,
     Status: { State: kind === 'without an operator' ? 'rejected' : 'running' },
   }));
-  const get: Docker['get'] = (path) =>
-    Promise.resolve({ '/nodes': nodes, '/tasks': tasks }[path] ?? []);
-  return (await observeSwarm({ get } as Docker, 'orders', () => 0)).nodes;
+  const docker = new Docker({ address: 'unix:///nonexistent', certificates: null });
+  docker.get = (path) => Promise.resolve({ '/nodes': nodes, '/tasks': tasks }[path] ?? []);
+  return (await observeSwarm(docker, 'orders', () => 0)).nodes;
 }
 
 describe('the observed nodes', () => {

@@ -4,9 +4,7 @@ import { CONTAINER_REMOVED, POWER_LOST, type LastingFault } from './faults';
 
 const NO_REPAIR = (): void => undefined;
 
-export const ADMINISTRATION_FAULTS: readonly LastingFault[] = [
-  CONTAINER_REMOVED,
-  POWER_LOST,
+const MISHAPS: readonly LastingFault[] = [
   {
     name: 'container killed and service removed',
     isMomentary: true,
@@ -38,3 +36,5 @@ export const ADMINISTRATION_FAULTS: readonly LastingFault[] = [
     },
   },
 ];
+
+export const ADMINISTRATION_FAULTS = [CONTAINER_REMOVED, POWER_LOST, ...MISHAPS];

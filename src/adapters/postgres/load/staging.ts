@@ -417,8 +417,9 @@ export class Staging {
       this.#createdRoles.length = 0;
       for (const { replaced, wasEmpty = false } of swaps) {
         // Clients could write until the swap, so only this check shows that nothing is lost.
-        if (wasEmpty && replaced !== null && (await this.isEmpty(replaced)))
+        if (wasEmpty && replaced !== null && (await this.isEmpty(replaced))) {
           this.#names.push(replaced);
+        }
       }
       kept = kept.filter((name) => !this.#names.includes(name));
       if (kept.length === 0) return;
