@@ -4,7 +4,7 @@ import { hasRestartCompleted } from '../../core/request-outcome';
 import { type ClusterView } from '../../core/situation';
 import { type Spec } from '../../core/spec/spec';
 import { type ClusterState, type RollingRestart, type Rollout } from '../../core/state';
-import { recordRestartRequest } from '../../core/transitions/maintenance';
+import { permitSwitchover, recordRestartRequest } from '../../core/transitions/maintenance';
 import { isSwitchoverDeclared } from '../../core/membership/succession';
 import { promotableStandbys } from '../../core/restarts/rollout';
 import { loadCluster, readActiveSpec, type LoadedCluster } from '../cluster';
@@ -49,9 +49,10 @@ export async function run(
         throw createCommandError('Fenced', 'Cannot restart PostgreSQL: all servers are fenced.');
       }
       const idle = cancelSuperseded(state, 'restart', 'a newer restart request replaced it');
-      const rollout =
-        options.switchover === true ? { rollout: buildRollout(ports, state, servers) } : {};
-      return recordRestartRequest(idle, { id, servers, ...rollout });
+      if (options.switchover !== true) return recordRestartRequest(idle, { id, servers });
+      const rollout = buildRollout(ports, state, servers);
+      const permitted = servers.includes(state.primary ?? '') ? permitSwitchover(idle) : idle;
+      return recordRestartRequest(permitted, { id, servers, rollout });
     },
   });
   const servers = after.restart?.servers ?? [];

@@ -13,9 +13,14 @@ export function setPromotionRequest(
   state: ClusterState,
   request: PromotionRequest | null,
 ): ClusterState {
-  // An explicit request resets the backoff from a previously aborted switchover.
-  return { ...state, request, refusal: request === null ? state.refusal : null };
+  return { ...(request === null ? state : permitSwitchover(state)), request };
 }
+
+/** A user's request for a switchover ends the wait that follows an aborted one. */
+export const permitSwitchover = (state: ClusterState): ClusterState => ({
+  ...state,
+  refusal: null,
+});
 
 /** Pauses reconciliation for the cluster, or resumes it if `paused` is null. */
 export function setClusterPause(state: ClusterState, paused: ClusterPause | null): ClusterState {
