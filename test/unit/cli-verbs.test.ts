@@ -760,6 +760,13 @@ describe('commands', () => {
       expect(ran.state).to.include({ primary: 'pg1', term: pair.state!.term + 2, restart: null });
     });
 
+    it('switches over although an earlier attempt interrupted writes', async () => {
+      const attempt = { generation: 1, to: 'pg2', because: 'test', at: pair.now, attempts: 1 };
+      const held = withState(pair, { refusal: { ...attempt, hasCausedDowntime: true } });
+      const ran = await type('restart orders --switchover', held, { acts });
+      expect([ran.code, ran.state.term]).to.eql([0, pair.state!.term + 2]);
+    });
+
     it('restarts a former primary with --switchover', async () => {
       const { state } = await type('restart orders --switchover', pair, { acts });
       let last = withState(pair, state);
