@@ -55,6 +55,12 @@ const rows: readonly {
     primaries: ['id-n1'],
     better: null,
   },
+  {
+    name: 'its node has left an obsolete entry',
+    nodes: [{ ...nodes[0]!, id: 'old', state: 'down' }, ...nodes],
+    primaries: ['id-n1'],
+    better: 'n2',
+  },
   { name: 'its own node is not known', own: 'n9', primaries: ['id-n1'], better: null },
 ];
 

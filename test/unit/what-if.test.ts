@@ -291,6 +291,14 @@ describe('failure targets', () => {
 
   it('include the server on a lost node', () =>
     expect(lostIn(trio, ['n2'])).to.deep.equal({ servers: ['pg2'], nodes: ['id-n2'] }));
+  it('ignore the obsolete entry of a node that has rejoined, and reject two working nodes', () => {
+    const { nodes } = trio.observation.swarm!;
+    const withTwin = (state: string): ClusterSnapshot =>
+      withSwarm(trio, { nodes: [{ ...nodes[0]!, id: 'old', isManager: false, state }, ...nodes] });
+    expect(predict(withTwin('down'), 'n1').outcome).to.equal('promoted');
+    expect(lostIn(withTwin('down'), ['old']).nodes).to.deep.equal(['old']);
+    expect(find('n1', withTwin('ready')).kind).to.equal('problem');
+  });
   it('can be a server without its node', () =>
     expect(lostIn(trio, ['pg2'])).to.deep.equal({ servers: ['pg2'], nodes: [] }));
   it('reject an unknown name', () =>

@@ -5,6 +5,7 @@
 import { type ObservedNode } from '../observation';
 import { isReplicatingAsConfigured } from '../servers/following';
 import { type ClusterView } from '../situation';
+import { resolveNode } from '../swarm/nodes';
 import { findOperationBlocker } from '../operations/active';
 
 /** How long the topology must be unchanged before leadership is transferred. */
@@ -91,9 +92,10 @@ export function findPreferredLeaderNode(
   primaryNodes: readonly string[],
   failedAttempts = 0,
 ): string | null {
-  const [here, twin] = nodes.filter(({ hostname }) => hostname === ownHostname);
-  // If two nodes share the host name, the operator cannot tell which one it runs on.
-  if (here === undefined || twin !== undefined) return null;
+  const own = resolveNode({ hostname: ownHostname }, nodes);
+  const here = nodes.find(({ id }) => 'nodeId' in own && id === own.nodeId);
+  // If two working nodes share the host name, the operator cannot tell which one it runs on.
+  if (here === undefined) return null;
   const primariesOn = ({ id }: ObservedNode): number =>
     primaryNodes.filter((each) => each === id).length;
   const better = nodes

@@ -1,7 +1,6 @@
 /** Resolves the server and node names that the user passes to a failure simulation. */
 import { findClosestMatch } from '../spec/suggestions';
-import { type ObservedNode } from '../observation';
-
+import { resolveNode, type NodeResolution } from '../swarm/nodes';
 import { type ClusterView } from '../situation';
 
 export interface FailureTargets {
@@ -36,15 +35,20 @@ export function resolveFailureTargets(
       return problem(`${name} is both a server and a node. Use server:${name} or node:${name}.`);
     }
     if (server !== undefined) servers.add(server.name);
-    else if (node !== undefined) nodes.add(node.id);
-    else return problem(unknownNameMessage(view, name));
+    else if (node === undefined) return problem(unknownNameMessage(view, name));
+    else if ('problem' in node) return problem(node.problem);
+    else nodes.add(node.nodeId);
   }
   for (const { name, nodeId } of view.servers) if (nodes.has(nodeId ?? '')) servers.add(name);
   return { kind: 'lost', lost: { servers: [...servers].sort(), nodes: [...nodes].sort() } };
 }
 
-const nodeOf = ({ swarm }: ClusterView, name: string): ObservedNode | undefined =>
-  swarm?.nodes.find(({ id, hostname }) => id === name || hostname === name);
+function nodeOf({ swarm }: ClusterView, name: string): NodeResolution | undefined {
+  const nodes = swarm?.nodes ?? [];
+  if (nodes.some(({ id }) => id === name)) return { nodeId: name };
+  const isKnown = nodes.some(({ hostname }) => hostname === name);
+  return isKnown ? resolveNode({ hostname: name }, nodes) : undefined;
+}
 
 const problem = (message: string): FailureTargetsResult => ({ kind: 'problem', message });
 
