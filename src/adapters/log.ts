@@ -13,6 +13,21 @@ const redact = format((info) => {
   return info;
 });
 
+/** Node.js buffers output without limit while Docker's log driver is blocked. */
+const BACKLOG_MAX_BYTES = 8 * 1024 ** 2;
+let droppedLines = 0;
+
+/** Drops lines while the backlog is full. The next line that is written has their number. */
+const limitBacklog = format((info) => {
+  if (process.stdout.writableLength > BACKLOG_MAX_BYTES) {
+    droppedLines += 1;
+    return false;
+  }
+  if (droppedLines > 0) info['droppedLines'] = droppedLines;
+  droppedLines = 0;
+  return info;
+});
+
 const readable = format.printf(({ level, message, timestamp, ...fields }) => {
   const rest = Object.entries(fields).map(([name, value]) => `${name}=${JSON.stringify(value)}`);
   return [timestamp, level.padEnd(5), message, ...rest].join(' ');
@@ -24,6 +39,7 @@ export function createLog(fields: Readonly<Record<string, string>>): Log {
     level: process.env['PGSWARM_LOG_LEVEL'] ?? 'info',
     defaultMeta: fields,
     format: format.combine(
+      limitBacklog(),
       redact(),
       format.timestamp(),
       process.stdout.isTTY ? readable : format.json(),
