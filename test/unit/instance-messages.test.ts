@@ -81,6 +81,15 @@ describe('a PostgreSQL error', () => {
     });
   }
 
+  it("names Docker's disk if the container's own file system is full", () => {
+    const error = new Error(
+      'could not write lock file "/run/pgswarm/.s.PGSQL.5432.lock": No space left on device',
+    );
+    expect(explainPostgresFailure(error, { attempted: 'x', fallbackReason: 'StartFailed' }))
+      .to.have.property('message')
+      .that.includes("Docker's root directory");
+  });
+
   it('is returned unchanged if it is an abort', () => {
     const error = new DOMException('aborted', 'AbortError');
     expect(

@@ -59,6 +59,11 @@ const KNOWN_FAILURES: readonly KnownFailure[] = [
     hint: 'fix spec.postgres.hba',
   },
   {
+    pattern: /"\/run\/pgswarm\/[^"]*": No space left on device/,
+    reason: 'DataVolumeFull',
+    hint: "the disk with Docker's root directory, usually /var/lib/docker, is full; free up disk space",
+  },
+  {
     pattern: /No space left on device|disk full/i,
     reason: 'DataVolumeFull',
     hint: 'the volume is full; free up disk space',

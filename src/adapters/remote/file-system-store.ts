@@ -195,7 +195,10 @@ function diagnose(code: string): readonly [reason: Reason, hint: string] {
     return ['RemoteFull', 'Free up disk space on the volume'];
   }
   if (['EACCES', 'EPERM'].includes(code)) {
-    return ['RemoteDenied', 'Check that UID 999 has read and write access to the volume'];
+    return [
+      'RemoteDenied',
+      'Check with `docker volume inspect` that the volume is on remote storage, because Docker replaces a missing volume with a local one. Then check that UID 999 has read and write access to it',
+    ];
   }
   return ['RemoteFailed', 'Check that the volume is mounted correctly'];
 }
