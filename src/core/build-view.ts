@@ -23,7 +23,7 @@ import {
 import { type ServerSpec } from './spec/spec';
 import { type ClusterState } from './state';
 import { withActiveStorage } from './storage/active';
-import { listServersWithoutArchive } from './storage/archive-disk';
+import { listServersWithoutArchive, listServersWithoutOffSiteVolume } from './storage/archive-disk';
 import { buildDesiredSwarmObjects, resolveNode } from './swarm/desired';
 import { buildDesiredEndpoints } from './swarm/endpoints';
 import { getRecordedImage } from './swarm/image';
@@ -102,6 +102,7 @@ function desiredFor(
     ...findProxySubnet(spec, situation.observation.swarm),
     joinedNetworks: resolveJoinedNetworks(spec, situation.observation.swarm).networks,
     withoutArchive: listServersWithoutArchive(situation, state, servers),
+    withoutOffSiteVolume: listServersWithoutOffSiteVolume(situation, state, servers),
     fingerprints,
     first:
       state.systemIdentifier === null

@@ -3,6 +3,9 @@ import { expect } from 'chai';
 import { collectWarnings } from '../../src/core/conditions/warnings';
 import { decide } from '../../src/core/decide';
 import { simulateStep } from '../../src/core/model';
+import { findOffSiteProblem } from '../../src/core/remote/status';
+import { chooseOffSiteUploader } from '../../src/core/remote/uploader';
+import { volumeSource } from '../../src/core/storage/location';
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { buildClusterView } from '../../src/core/build-view';
 import { type DesiredService } from '../../src/core/steps';
@@ -48,7 +51,14 @@ describe('a missing archive disk', () => {
   const detached = (): ClusterSnapshot => simulateStep(failed, decide(failed).steps[0]!);
   const withCheck = (situation: ClusterSnapshot, isRunning: boolean): ClusterSnapshot => {
     const { service } = decide(detached()).steps[0] as { service: DesiredService };
-    const check = { id: 'c', name: service.name, nodeId: 'n', image: 'i', isRunning, error: null };
+    const check = {
+      id: 'c',
+      name: service.name,
+      nodeId: 'id-n2',
+      image: 'i',
+      isRunning,
+      error: null,
+    };
     return withSwarm(situation, { imageChecks: [check] });
   };
 
@@ -90,6 +100,64 @@ describe('a missing archive disk', () => {
       isMounted('/mnt/bulk/archive', 'rw'),
       isMounted('/@/mnt/bulk/archive', 'rw,subvol=/@'),
     ]).to.deep.equal([true, true, false, false]);
+  });
+});
+
+const mountError = (volume: string): string =>
+  `starting container failed: error while mounting volume '/var/lib/docker/volumes/${volume}/_data': failed to mount local volume: connection refused`;
+
+describe('a volume that Docker cannot mount', () => {
+  const storage = { archive: { driver: 'local', options: { type: 'nfs', device: ':/wal' } } };
+  const archive = { ...spec().archive, remote: { secret: 'keys', volume: 'nas' } };
+  const offSite = withSwarm(running({ archive }), { imageChecks: [] });
+  const advance = (situation: ClusterSnapshot): ClusterSnapshot =>
+    simulateStep(situation, decide(situation).steps[0]!);
+  const mounts = (situation: ClusterSnapshot, volume: string): boolean =>
+    JSON.stringify(buildClusterView(situation, situation.state!).desired!.services[1]).includes(
+      `"Source":"${volume}"`,
+    );
+
+  for (const [title, healthy, volume] of [
+    ['the archive', placed(storage), volumeSource('orders', { name: 'pg2', storage }, 'archive')],
+    ['the off-site copy', offSite, 'nas'],
+  ] as const) {
+    it(`is left out until its check passes, if it holds ${title}`, () => {
+      const failed = withTasks(healthy, mountError(volume), null);
+      expect(mounts(failed, volume)).to.equal(false);
+      const detached = advance(failed);
+      const { service } = decide(detached).steps[0] as { service: DesiredService };
+      expect(JSON.stringify(service)).to.include(`"Source":"${volume}"`);
+      for (const isRunning of [false, true]) {
+        const check = { id: 'c', name: service.name, nodeId: 'id-n2', image: 'i', error: null };
+        const checked = withSwarm(detached, { imageChecks: [{ ...check, isRunning }] });
+        expect(mounts(checked, volume)).to.equal(isRunning);
+      }
+    });
+
+    it(`is not assumed to hold ${title} if the error is old or names a different one`, () => {
+      expect(mounts(withTasks(healthy, mountError(volume), 'exit 1', null), volume)).to.equal(true);
+      expect(mounts(withTasks(healthy, mountError('other')), volume)).to.equal(true);
+    });
+  }
+
+  it('gets a new check if the node or the volume has changed', () => {
+    const detached = advance(withTasks(offSite, mountError('nas')));
+    const { service } = decide(detached).steps[0] as { service: DesiredService };
+    const check = { id: 'c', name: service.name, image: 'i', isRunning: false, error: null };
+    const isEnded = (nodeId: string, volume: string): boolean =>
+      decide(withSwarm(detached, { imageChecks: [{ ...check, nodeId, files: [volume] }] })).rule ===
+      'image-check-end';
+    expect([isEnded('id-n2', 'nas'), isEnded('old', 'nas'), isEnded('id-n2', 'old')]).to.deep.equal(
+      [false, true, true],
+    );
+  });
+
+  it('is reported, and its server does not upload', () => {
+    const error = "error while mounting volume '': VolumeDriver.Mount: exit status 32";
+    const { services } = advance(withTasks(offSite, error)).observation.swarm!;
+    const view = buildClusterView(withSwarm(offSite, { services }), offSite.state!);
+    expect(findOffSiteProblem(view)?.because).to.include('could not mount the volume nas');
+    expect(chooseOffSiteUploader(view)).not.to.equal('pg2');
   });
 });
 

@@ -9,7 +9,15 @@ import { type ClusterSnapshot } from '../../src/core/situation';
 import { buildClusterView } from '../../src/core/build-view';
 import { isActionSuperseded } from '../../src/instance/next-action/action';
 import { surroundings, spec as plainSpec } from '../support/swarm-objects';
-import { afterRecord, empty, settle, withReport, withSpec, withState } from '../support/world';
+import {
+  afterRecord,
+  empty,
+  settle,
+  withReport,
+  withSpec,
+  withState,
+  withSwarm,
+} from '../support/world';
 
 const TARGET = { time: '2026-11-21T17:14:59Z' };
 const ORDER: BootstrapRestoreConfig = {
@@ -174,6 +182,24 @@ describe('a cluster with spec.bootstrap.restore', () => {
       settle(from).situation.observation.swarm?.services.map((each) => mountsOf(each).length);
     expect(mountCounts(edited)).to.deep.equal([3, 3]);
     expect(decide(withReport(edited, 'pg1', { protocol: 17 })).rule).to.equal('steady');
+  });
+
+  it('unmounts a source archive that keeps the server from starting', () => {
+    const { situation } = settle(
+      empty({ bootstrap, servers: empty().record.spec.servers.slice(0, 1) }),
+    );
+    const { observation } = situation;
+    const task = {
+      id: 'next',
+      service: observation.swarm!.services[0]!.name,
+      nodeId: 'id-n1',
+      state: 'rejected',
+      desiredState: 'shutdown',
+      error: 'invalid mount config for type "bind": bind source path does not exist: /mnt/old',
+      createdAt: '2030-01-01T00:00:00Z',
+    };
+    const silent = { ...situation, observation: { ...observation, reports: {} } };
+    expect(decide(withSwarm(silent, { tasks: [task] })).rule).to.equal('service-update');
   });
 
   it('unmounts the source archive at the next service update', () => {

@@ -3,6 +3,7 @@ import { selectBaseBackups } from '../archive/backups';
 import { PROTOCOL_0_2_0, type OffSiteReport } from '../protocol';
 import { formatDuration } from '../spec/quantities';
 import { type ServerView, type ClusterView } from '../situation';
+import { hasPlaceholder } from '../storage/archive-disk';
 import { hasServiceDrifted } from '../swarm/drift';
 import { chooseOffSiteUploader, isUploadSuspended, misreadsOffSiteSettings } from './uploader';
 import { isDamagedEarlierDump, listSuspectParts } from './known-damage';
@@ -78,7 +79,7 @@ export function buildOffSiteStatus(view: ClusterView): { readonly offSite?: OffS
   if (uploader === undefined || remote === undefined) {
     return { offSite: { server: null, ...UNKNOWN, problem: detectedProblem } };
   }
-  const problem = remote.problem?.message ?? detectedProblem;
+  const problem = findMountProblem(view)?.because ?? remote.problem?.message ?? detectedProblem;
   const contents = contentsOf(view, uploader, remote);
   const progress = remote.progress === undefined ? {} : { progress: remote.progress };
   return { offSite: { server: uploader.name, ...UNKNOWN, ...contents, ...progress, problem } };
@@ -130,7 +131,15 @@ export function findOffSiteProblem(view: ClusterView): OffSiteProblem | null {
     const because = `${outdated.name} runs an earlier version of pgswarm that does not support the settings in archive.remote`;
     return { reason: 'ServersTooOld', because };
   }
-  return findDrillProblem(view) ?? findUploaderProblem(view);
+  return findDrillProblem(view) ?? findMountProblem(view) ?? findUploaderProblem(view);
+}
+
+function findMountProblem({ servers, spec }: ClusterView): OffSiteProblem | null {
+  const volume = spec.archive.remote?.volume;
+  const names = servers.filter((each) => hasPlaceholder(each, 'offSite')).map(({ name }) => name);
+  if (volume === undefined || names.length === 0) return null;
+  const because = `Docker could not mount the volume ${volume} for ${names.join(', ')}; pgswarm restarts each server once its node can mount the volume`;
+  return { reason: 'RemoteFailed', because };
 }
 
 function findDrillProblem(view: ClusterView): OffSiteProblem | null {

@@ -10,6 +10,7 @@ import { type UploadContext } from './report';
 import { isRestoringFromOwnBackup } from '../recovery/identity';
 import { type Spec } from '../spec/spec';
 import { PROTOCOL_0_4_0 } from '../protocol';
+import { hasPlaceholder } from '../storage/archive-disk';
 import { usesExtendedOffSiteSettings } from './spec';
 
 /**
@@ -48,7 +49,9 @@ function chooseAmongServers(view: ClusterView): string | null {
     (each) => !hasDelayedReplay(each.spec) && isStreaming(each, view),
   );
   const primary = servers.filter(({ name, report }) => name === state.primary && report !== null);
-  const healthy = [...standbys, ...primary].find((each) => !hasBrokenArchive(each));
+  const healthy = [...standbys, ...primary].find(
+    (each) => !hasBrokenArchive(each) && !hasPlaceholder(each, 'offSite'),
+  );
   return (healthy ?? standbys[0])?.name ?? state.primary;
 }
 

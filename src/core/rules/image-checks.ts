@@ -9,7 +9,7 @@ import {
   type NeededImage,
 } from '../swarm/image-checks';
 import { rule, type Rule } from './rule';
-import { listDiskChecks } from '../storage/archive-disk';
+import { isDiskCheckNeeded } from '../storage/archive-disk';
 import { describeMissingFile } from '../swarm/image-requirements';
 
 const nonEmpty = <T>(list: readonly T[]): readonly T[] | null => (list.length === 0 ? null : list);
@@ -28,7 +28,7 @@ export const imageCheckRules: readonly Rule[] = [
       const checks = view.desired === null ? [] : (view.swarm?.imageChecks ?? []);
       const isNeeded = (check: ObservedImageCheck): boolean =>
         listNeededImages(view).some((each) => isCheckFor(check, each)) ||
-        listDiskChecks(view).some(({ name }) => name === check.name);
+        isDiskCheckNeeded(check, view);
       return nonEmpty(checks.filter((check) => !isNeeded(check)));
     },
     because: () => 'an image check or disk check is no longer needed',

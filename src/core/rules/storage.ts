@@ -9,7 +9,7 @@ import { hasServiceDrifted, isContainerBeingReplaced } from '../swarm/drift';
 import { clearStorageMove, commitStorageMove, recordStorage } from '../transitions/storage';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { type DesiredService } from '../steps';
-import { findDiskPath, hasArchivePlaceholder, listDiskChecks } from '../storage/archive-disk';
+import { findDiskPath, hasPlaceholder, listDiskChecks } from '../storage/archive-disk';
 
 interface StorageChange {
   readonly server: ServerView;
@@ -89,8 +89,16 @@ function describeRequiredReclone(
   return `${name} still uses its previous storage. To move ${text}, ${name === state.primary ? switchover : ''}run: pgswarm reclone ${spec.cluster} ${name}`;
 }
 
-const describeMissingDisk = (server: ServerView, { spec }: ClusterView): string =>
-  `${server.name} is running without its archive, so WAL accumulates on its data volume. Mount the disk at ${findDiskPath(server, 'archive') ?? ''} on ${server.nodeName ?? 'its node'}; pgswarm restarts the server once the disk contains ${volumeSource(spec.cluster, server.spec, 'archive')}`;
+function describeMissingDisk(server: ServerView, { spec }: ClusterView): string {
+  const path = findDiskPath(server, 'archive');
+  const node = server.nodeName ?? 'its node';
+  const source = volumeSource(spec.cluster, server.spec, 'archive');
+  const remedy =
+    path === null
+      ? `pgswarm restarts the server once Docker can mount the volume ${source} on ${node}`
+      : `Mount the disk at ${path} on ${node}; pgswarm restarts the server once the disk contains ${source}`;
+  return `${server.name} is running without its archive, so WAL accumulates on its data volume. ${remedy}`;
+}
 
 export const storageRules: readonly Rule[] = [
   rule<StorageChange>({
@@ -162,12 +170,12 @@ export const storageRules: readonly Rule[] = [
   rule<DesiredService>({
     id: 'archive-disk-check',
     section: 'storage',
-    about: "Starts a service that detects when a server's archive disk is mounted again.",
+    about: "Starts a service that detects when a server's archive or off-site volume is back.",
     when: (view) =>
       listDiskChecks(view).find(
         ({ name }) => view.swarm?.imageChecks?.some((check) => check.name === name) === false,
       ) ?? null,
-    because: ({ server }) => `watching for the archive disk on ${server}`,
+    because: ({ server }) => `watching for a missing disk or volume on ${server}`,
     steps: (service) => [{ kind: 'create-service', service }],
   }),
   rule<readonly ServerView[]>({
@@ -175,7 +183,7 @@ export const storageRules: readonly Rule[] = [
     section: 'storage',
     about: 'A server runs without its archive, because the disk was not mounted when it started.',
     when: ({ servers }) => {
-      const found = servers.filter(hasArchivePlaceholder);
+      const found = servers.filter((each) => hasPlaceholder(each, 'archive'));
       return found.length === 0 ? null : found;
     },
     because: (servers, view) => servers.map((each) => describeMissingDisk(each, view)).join('; '),

@@ -1,19 +1,27 @@
 /**
- * Lets a server run while the disk for its archive is not mounted. Docker does not start a container
- * whose host directory is missing, so the directory is replaced with a placeholder. PostgreSQL retains
- * its WAL meanwhile. A running container cannot see a new mount, so a separate service waits for the
- * disk. The services themselves hold this state.
+ * Lets a server run while its archive or the off-site volume cannot be mounted. Docker does not start
+ * such a container, so the mount is replaced with a placeholder. Without an archive, PostgreSQL retains
+ * its WAL. A running container cannot see a new mount, so a separate service waits for the disk. The
+ * services themselves hold this state.
  */
-import { serviceName } from '../names';
+import { CLUSTER_LABEL, SERVER_LABEL, serviceName } from '../names';
+import { type ObservedImageCheck } from '../observation';
 import { type ClusterSnapshot, type ClusterView, type ServerView } from '../situation';
+import { type Spec } from '../spec/spec';
 import { type ClusterState } from '../state';
 import { type DesiredService, type DesiredServiceSpec } from '../steps';
-import { ARCHIVE_MOUNT_PATH } from '../swarm/desired';
+import { ARCHIVE_MOUNT_PATH, OFF_SITE_MOUNT_PATH } from '../swarm/desired';
+import { isPinnedToNode } from '../swarm/endpoints';
 import { readServiceImage } from '../swarm/image';
-import { buildCheckService, DISK_CHECK_SUFFIX } from '../swarm/image-checks';
+import { buildCheckService, DISK_CHECK_SUFFIXES } from '../swarm/image-checks';
+import { findLastStartError } from '../swarm/tasks';
 import { volumeSource } from './location';
+import { buildVolumeMount } from './mounts';
 import { type VolumeKind } from './types';
 
+type OptionalMount = keyof typeof DISK_CHECK_SUFFIXES;
+
+const TARGETS = { archive: ARCHIVE_MOUNT_PATH, offSite: OFF_SITE_MOUNT_PATH };
 const CHECK_INTERVAL_NS = 2_000_000_000;
 const CHECK_TARGET = '/disk';
 /**
@@ -27,12 +35,12 @@ export function findDiskPath({ spec }: ServerView, kind: VolumeKind): string | n
   return location !== undefined && 'path' in location ? location.path : null;
 }
 
-/** Whether the server's service has the placeholder instead of its archive directory. */
-export function hasArchivePlaceholder(server: ServerView): boolean {
-  if (server.service === null || findDiskPath(server, 'archive') === null) return false;
-  const { Mounts: mounts = [] } = (server.service.spec as DesiredServiceSpec).TaskTemplate
-    .ContainerSpec as { readonly Mounts?: readonly { Type: string; Target: string }[] };
-  return mounts.some(({ Type, Target }) => Target === ARCHIVE_MOUNT_PATH && Type === 'tmpfs');
+/** Whether the server's service has the placeholder instead of this mount. */
+export function hasPlaceholder({ service }: ServerView, kind: OptionalMount): boolean {
+  if (service === null) return false;
+  const { Mounts: mounts = [] } = ((service.spec as Partial<DesiredServiceSpec>).TaskTemplate
+    ?.ContainerSpec ?? {}) as { readonly Mounts?: readonly { Type: string; Target: string }[] };
+  return mounts.some(({ Type, Target }) => Target === TARGETS[kind] && Type === 'tmpfs');
 }
 
 /** Only the newest task counts, because Swarm keeps the errors from before the disk returned. */
@@ -44,48 +52,115 @@ function hasFailedForArchiveDisk(cluster: string, { spec, task, volume }: Server
   );
 }
 
-export const diskCheckName = (cluster: string, server: string): string =>
-  `${serviceName(cluster, server)}${DISK_CHECK_SUFFIX}`;
+/** The error of a volume plugin may name no volume, so it counts unless the data can be its cause. */
+function hasFailedToMount(
+  { observation, record }: ClusterSnapshot,
+  { service, spec }: ServerView,
+  volume: string,
+): boolean {
+  const error = findLastStartError(observation.swarm, service?.name) ?? '';
+  const data = record.spec.sharedStorage ?? spec.storage?.data;
+  const isDataOnPlugin = data !== undefined && 'driver' in data && data.driver !== 'local';
+  return error.includes(`/${volume}/_data`) || (error.includes('VolumeDriver.') && !isDataOnPlugin);
+}
+
+const diskCheckName = (cluster: string, server: string, kind: OptionalMount): string =>
+  `${serviceName(cluster, server)}${DISK_CHECK_SUFFIXES[kind]}`;
+
+const isDiskBack = (
+  { observation, record }: ClusterSnapshot,
+  { name }: ServerView,
+  kind: OptionalMount,
+): boolean =>
+  observation.swarm?.imageChecks?.some(
+    (check) => check.name === diskCheckName(record.spec.cluster, name, kind) && check.isRunning,
+  ) === true;
 
 /** Lists the servers that must run without their archive. A server without data waits for the disk. */
 export function listServersWithoutArchive(
-  { observation }: ClusterSnapshot,
+  situation: ClusterSnapshot,
   { cluster, volumes, storageMove }: ClusterState,
   servers: readonly ServerView[],
 ): readonly string[] {
-  const isDiskBack = ({ name }: ServerView): boolean =>
-    observation.swarm?.imageChecks?.some(
-      (check) => check.name === diskCheckName(cluster, name) && check.isRunning,
-    ) === true;
+  const isMissing = (server: ServerView): boolean => {
+    const path = findDiskPath(server, 'archive');
+    if (path !== null && path === findDiskPath(server, 'data')) return false;
+    if (hasPlaceholder(server, 'archive')) return !isDiskBack(situation, server, 'archive');
+    return path === null
+      ? hasFailedToMount(situation, server, volumeSource(cluster, server.spec, 'archive'))
+      : hasFailedForArchiveDisk(cluster, server);
+  };
   return servers
-    .filter(
-      (server) => ![null, findDiskPath(server, 'data')].includes(findDiskPath(server, 'archive')),
-    )
+    .filter(({ spec }) => spec.storage?.archive !== undefined)
     .filter(({ name }) => volumes[name] !== undefined && storageMove?.server !== name)
+    .filter(isMissing)
+    .map(({ name }) => name);
+}
+
+/** A new cluster waits for the volume, because it may be restored from it. */
+export function listServersWithoutOffSiteVolume(
+  situation: ClusterSnapshot,
+  { systemIdentifier }: ClusterState,
+  servers: readonly ServerView[],
+): readonly string[] {
+  const volume = situation.record.spec.archive.remote?.volume;
+  if (volume === undefined || systemIdentifier === null) return [];
+  return servers
     .filter((server) =>
-      hasArchivePlaceholder(server)
-        ? !isDiskBack(server)
-        : hasFailedForArchiveDisk(cluster, server),
+      hasPlaceholder(server, 'offSite')
+        ? !isDiskBack(situation, server, 'offSite')
+        : hasFailedToMount(situation, server, volume),
     )
     .map(({ name }) => name);
 }
 
-/** Swarm reports the task of such a service as running only once its health check has passed. */
 export function listDiskChecks({ servers, spec, swarm }: ClusterView): readonly DesiredService[] {
   if (swarm?.imageChecks === undefined) return [];
-  return servers.filter(hasArchivePlaceholder).flatMap((server) => {
-    const { name, nodeId, nodeName, service } = server;
-    const image = readServiceImage(service ?? undefined);
-    if (nodeId === null || image === null) return [];
-    const source = volumeSource(spec.cluster, server.spec, 'archive');
-    const container = {
-      Mounts: [{ Type: 'bind', Source: source, Target: CHECK_TARGET, ReadOnly: true }],
-      Healthcheck: {
-        Test: ['CMD', 'grep', '-Eq', MOUNTED_DISK_PATTERN, '/proc/self/mountinfo'],
-        Interval: CHECK_INTERVAL_NS,
-      },
-    };
-    const place = { nodeId, hostname: nodeName ?? nodeId, image };
-    return [buildCheckService(spec.cluster, diskCheckName(spec.cluster, name), place, container)];
-  });
+  return servers.flatMap((server) =>
+    (['archive', 'offSite'] as const)
+      .filter((kind) => hasPlaceholder(server, kind))
+      .flatMap((kind) => {
+        const { name, nodeId, nodeName, service } = server;
+        const image = readServiceImage(service ?? undefined);
+        const container =
+          kind === 'archive' ? buildArchiveCheck(spec, server) : buildOffSiteCheck(spec);
+        if (nodeId === null || image === null || container === null) return [];
+        const place = { nodeId, hostname: nodeName ?? nodeId, image };
+        const checkName = diskCheckName(spec.cluster, name, kind);
+        return [buildCheckService(spec.cluster, checkName, place, container)];
+      }),
+  );
 }
+
+type ContainerSettings = Readonly<Record<string, unknown>>;
+
+/** Swarm reports a task as running only once its volumes are mounted and its health check has passed. */
+function buildArchiveCheck({ cluster }: Spec, server: ServerView): ContainerSettings {
+  const mount = buildVolumeMount(cluster, server.spec, {
+    kind: 'archive',
+    target: CHECK_TARGET,
+    labels: { [CLUSTER_LABEL]: cluster, [SERVER_LABEL]: server.name },
+  });
+  const Mounts = [{ ...mount, ReadOnly: true }];
+  const Healthcheck = {
+    Test: ['CMD', 'grep', '-Eq', MOUNTED_DISK_PATTERN, '/proc/self/mountinfo'],
+    Interval: CHECK_INTERVAL_NS,
+  };
+  return findDiskPath(server, 'archive') === null ? { Mounts } : { Mounts, Healthcheck };
+}
+
+/** The volume is also an argument, so that the check is replaced if the spec names a different one. */
+const buildOffSiteCheck = ({ archive: { remote } }: Spec): ContainerSettings | null =>
+  remote?.volume === undefined
+    ? null
+    : {
+        Command: ['sh', '-c', 'exec sleep infinity'],
+        Args: [remote.volume],
+        Mounts: [{ Type: 'volume', Source: remote.volume, Target: CHECK_TARGET, ReadOnly: true }],
+      };
+
+/** A check is outdated if the server has a different node or off-site volume by now. */
+export const isDiskCheckNeeded = (check: ObservedImageCheck, view: ClusterView): boolean =>
+  listDiskChecks(view).some(
+    (service) => service.name === check.name && isPinnedToNode(service, check.nodeId),
+  ) && (check.files ?? []).every((volume) => volume === view.spec.archive.remote?.volume);

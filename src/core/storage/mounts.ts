@@ -16,7 +16,7 @@ export function buildVolumeMount(
   cluster: string,
   server: ServerWithStorage,
   { kind, target, labels }: MountOptions,
-): unknown {
+): Readonly<Record<string, unknown>> {
   const location = server.storage?.[kind];
   const mount = { Source: volumeSource(cluster, server, kind), Target: target };
   if (location !== undefined && 'path' in location) return { Type: 'bind', ...mount };

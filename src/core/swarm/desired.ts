@@ -136,6 +136,8 @@ export interface DesiredSwarmObjectInputs {
   readonly formerImportNetworkId?: string | undefined;
   /** The servers that run without their archive, because its disk is not mounted. */
   readonly withoutArchive?: readonly string[];
+  /** The servers that run without the off-site volume, because Docker could not mount it. */
+  readonly withoutOffSiteVolume?: readonly string[];
   readonly fingerprints: KeyFingerprints;
   /** The server that is initialized first, or null once the cluster has data. */
   readonly first: string | null;
@@ -317,7 +319,9 @@ function containerOf(
             labels: identity,
           }),
       ...bootstrapSourceMounts(spec, server, inputs),
-      ...remoteVolume(spec),
+      ...(inputs.withoutOffSiteVolume?.includes(server.name) === true
+        ? [{ ...ARCHIVE_PLACEHOLDER, Target: OFF_SITE_MOUNT_PATH }]
+        : remoteVolume(spec)),
       {
         Type: 'tmpfs',
         Target: '/dev/shm',

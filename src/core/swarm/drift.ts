@@ -11,6 +11,7 @@ import {
 } from './diff';
 import { type ObservedNetwork, type ObservedService } from '../observation';
 import { type ServerView, type ClusterView } from '../situation';
+import { findLastStartError } from './tasks';
 import { mustReleasePort } from '../membership/port-release';
 
 export interface ServiceDrift {
@@ -22,14 +23,16 @@ export interface ServiceDrift {
 
 /**
  * The archive from which the cluster was bootstrapped stays mounted until `bootstrap` is removed, so
- * that a restore does not end with a restart. Earlier versions keep it until their update.
+ * that a restore does not end with a restart. Earlier versions keep it until their update. It is
+ * not kept if Docker fails to mount something, because the archive may have been removed since.
  */
 const isKeptSourceMount = (
   path: string,
-  { lastReport }: ServerView,
-  { spec }: ClusterView,
+  { lastReport, service }: ServerView,
+  { spec, swarm }: ClusterView,
 ): boolean =>
   path === describeUnexpectedMount(RESTORE_SOURCE_MOUNT_PATH) &&
+  !/mount/i.test(findLastStartError(swarm, service?.name) ?? '') &&
   (spec.bootstrap?.restore !== undefined || (lastReport?.protocol ?? 1) < PROTOCOL_0_4_0);
 
 /**

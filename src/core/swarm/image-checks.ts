@@ -14,7 +14,7 @@ import { buildFileCheck, listRequiredFiles } from './image-requirements';
 /** Marks the service of an image check or disk check. Its value is the node's ID. */
 export const IMAGE_CHECK_LABEL = 'dev.pgswarm.image-check';
 /** Ends the name of a disk check. See `core/storage/archive-disk.ts`. */
-export const DISK_CHECK_SUFFIX = '_disk';
+export const DISK_CHECK_SUFFIXES = { archive: '_disk', offSite: '_copy' } as const;
 
 export interface NeededImage {
   readonly nodeId: string;
@@ -63,7 +63,7 @@ export const isCheckFor = (
   (check.isRunning || files.length === check.files?.length) &&
   check.nodeId === nodeId &&
   isSameImage(check.image, image) &&
-  !check.name.endsWith(DISK_CHECK_SUFFIX);
+  !Object.values(DISK_CHECK_SUFFIXES).some((suffix) => check.name.endsWith(suffix));
 
 export const findImageCheck = (
   { swarm }: ClusterView,

@@ -14,6 +14,20 @@ export function findNewestTask(tasks: readonly ObservedTask[]): ObservedTask | n
   return tasks.toSorted((a, b) => a.createdAt.localeCompare(b.createdAt)).at(-1) ?? null;
 }
 
+/**
+ * Returns the error of the last task that Docker has tried to start. That is rarely the newest task,
+ * because Swarm creates the next one as soon as a start has failed.
+ */
+export function findLastStartError(
+  swarm: ObservedSwarm | null,
+  name: string | undefined,
+): string | null {
+  const tried = (swarm?.tasks ?? []).filter(
+    ({ service, state }) => service === name && (state === 'running' || isTerminalTaskState(state)),
+  );
+  return findNewestTask(tried)?.error ?? null;
+}
+
 /** Returns the most recent task error, or null if the newest task is running. */
 export function findTaskError(tasks: readonly ObservedTask[]): string | null {
   const latest = findNewestTask(tasks);
