@@ -1,6 +1,6 @@
 /** The kinds of random scenario. A family and a seed determine a run. */
 import { runEditSeed } from './edits/run';
-import { ADMINISTRATION_FAULTS } from './lasting/administration';
+import { listAdministrationFaults } from './lasting/administration';
 import { runLastingSeed } from './lasting/run';
 import { runSeed, type Outcome, type RunOptions } from './run';
 
@@ -10,7 +10,7 @@ export const FAMILIES = {
   faults: (seed, options) => runSeed(seed, { ...options, storage: 'some', managers: 'some' }),
   edits: (seed, { trace }) => runEditSeed(seed, trace),
   lasting: runLastingSeed,
-  swarm: (seed, options) => runLastingSeed(seed, options, ADMINISTRATION_FAULTS),
+  swarm: (seed, options) => runLastingSeed(seed, options, listAdministrationFaults(seed)),
 } as const satisfies Record<string, Run>;
 
 export type Family = keyof typeof FAMILIES;

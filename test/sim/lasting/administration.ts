@@ -37,4 +37,29 @@ const MISHAPS: readonly LastingFault[] = [
   },
 ];
 
-export const ADMINISTRATION_FAULTS = [CONTAINER_REMOVED, POWER_LOST, ...MISHAPS];
+const ADMINISTRATION_FAULTS = [CONTAINER_REMOVED, POWER_LOST, ...MISHAPS];
+
+const ROLLING_UPDATE_MS = 90_000;
+
+const OFF_SITE_VOLUME_LOST: LastingFault = {
+  name: 'container killed while the off-site volume cannot be mounted',
+  isMomentary: true,
+  prepare: async (world) => {
+    const remote = { secret: 'keys', volume: 'nas' };
+    world.changeSpec((spec) => ({ ...spec, archive: { ...spec.archive, remote } }));
+    await world.scheduler.runFor(ROLLING_UPDATE_MS);
+  },
+  begin: ({ container }, { nodes }) => {
+    for (const { unmountable } of nodes) unmountable.add('nas');
+    container?.vanish();
+    return NO_REPAIR;
+  },
+};
+
+/** Lower seeds keep the faults with which they were recorded. */
+const FIRST_OFF_SITE_SEED = 20_000;
+
+export const listAdministrationFaults = (seed: number): readonly LastingFault[] => [
+  ...ADMINISTRATION_FAULTS,
+  ...(seed < FIRST_OFF_SITE_SEED ? [] : [OFF_SITE_VOLUME_LOST]),
+];

@@ -10,6 +10,8 @@ export interface LastingFault {
   readonly sparesOperator?: true;
   /** Whether the operator must repair the damage itself, so that the fault does not stay open. */
   readonly isMomentary?: true;
+  /** Configures what the fault needs, before the first step. */
+  readonly prepare?: (world: World) => Promise<void>;
   readonly begin: (node: SimNode, world: World) => Heal;
 }
 

@@ -35,6 +35,7 @@ export async function runLastingSeed(
   const random = new Random(seed).fork('lasting');
   const steps: string[] = [];
   const prelude: RunOptions['prelude'] = async (world, fail) => {
+    for (const { prepare } of faults) if (prepare !== undefined) await prepare(world);
     const open: OpenFault[] = [];
     const progress = new Progress(world, open);
     const { failover } = world.spec;

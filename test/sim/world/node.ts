@@ -22,6 +22,8 @@ export class SimNode {
   readonly clock: MachineClock;
   /** Swarm's ID for the node. */
   id: string;
+  /** The volumes whose file server is unreachable. */
+  readonly unmountable = new Set<string>();
   readonly #world: World;
   readonly #operatorAddress: string;
   #isUp = true;

@@ -122,6 +122,12 @@ export class SimServer {
   #start(service: DesiredService): void {
     const world = this.#world;
     const taskId = world.newId('task');
+    const error = this.#findMountError(service);
+    if (error !== null) {
+      this.#recordTask(taskId, service, error);
+      this.startLater(RESTART_MS);
+      return;
+    }
     const manager: { process: SimProcess | null } = { process: null };
     this.#started = service;
     this.#container = new Container({
@@ -144,14 +150,26 @@ export class SimServer {
       onExit: () => this.#exited(taskId),
     });
     manager.process = this.#container.manager;
-    world.swarm.setTask({
-      id: taskId,
+    this.#recordTask(taskId, service, null);
+  }
+
+  #findMountError({ spec }: DesiredService): string | null {
+    const mounts = spec.TaskTemplate.ContainerSpec['Mounts'] as readonly { Source?: string }[];
+    const { Source } = mounts.find((each) => this.node.unmountable.has(each.Source ?? '')) ?? {};
+    return Source === undefined
+      ? null
+      : `error while mounting volume '/var/lib/docker/volumes/${Source}/_data'`;
+  }
+
+  #recordTask(id: string, service: DesiredService, error: string | null): void {
+    this.#world.swarm.setTask({
+      id,
       service: service.name,
       nodeId: this.node.id,
-      state: 'running',
+      state: error === null ? 'running' : 'failed',
       desiredState: 'running',
-      error: null,
-      createdAt: new Date(world.scheduler.nowMs).toISOString(),
+      error,
+      createdAt: new Date(this.#world.scheduler.nowMs).toISOString(),
     });
   }
 
