@@ -137,7 +137,7 @@ export class Operator {
     if (!isConfirmed || !this.#isLeading() || this.#storedClusters === null) return;
     // The successor depends on where the primaries run, which a new leader must learn first.
     if (controllers.length > 0 && this.#nodes().length === 0) return;
-    const ids = controllers.map(({ primaryNode }) => primaryNode);
+    const ids = controllers.flatMap((each) => (each.prefersPrimaryNode ? each.primaryNode : []));
     const hosts = this.#nodes().flatMap(({ id, hostname }) => (ids.includes(id) ? [hostname] : []));
     const hearsNoCluster =
       controllers.length > 0 && controllers.every(({ isOutOfTouch }) => isOutOfTouch);

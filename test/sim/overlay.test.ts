@@ -6,6 +6,8 @@ import { expect } from 'chai';
 import { listOverlayWarnings } from '../../src/core/overlay/faults';
 import * as resignationModule from '../../src/core/overlay/resignation';
 import { FULL_SIZE_TRAFFIC, OVERLAY_TRAFFIC, type Cut } from './kernel/network';
+import { FIVE_NODES } from './large';
+import { PROGRESS_MS } from './lasting/progress';
 import { replaced } from './mutants';
 import { play, writersAfter } from './script';
 import { type World } from './world/world';
@@ -27,14 +29,18 @@ interface Outcome {
   readonly warning: string | undefined;
 }
 
+async function moveLeadership(world: World, leader: string): Promise<void> {
+  const { process, leadership } = leaderOf(world)!.operator!;
+  if (process.host !== leader) process.after(0, () => leadership.handOver(leader, () => true));
+  await world.scheduler.runFor(8_000);
+  expect(leaderOf(world)?.name).to.equal(leader);
+}
+
 /** Cuts the network while the operator on `leader` leads, and returns what the cluster settles on. */
 async function outcomeOf(leader: string, cuts: readonly Cut[]): Promise<Outcome> {
   const outcomes: Outcome[] = [];
   const violation = await play(async (world) => {
-    const { process, leadership } = leaderOf(world)!.operator!;
-    if (process.host !== leader) process.after(0, () => leadership.handOver(leader, () => true));
-    await world.scheduler.runFor(8_000);
-    expect(leaderOf(world)?.name).to.equal(leader);
+    await moveLeadership(world, leader);
     const heals = cuts.map((cut) => world.network.cut(cut));
     const writers = await writersAfter(world, OUTAGE_MS);
     const witness = world.node('n3').operator!;
@@ -103,6 +109,23 @@ describe('simulation of overlay network faults', function () {
     it(`replaces a primary whose node alone is cut off, with the leader on ${leader}`, async () => {
       const { writers } = await outcomeOf(leader, bothWays(OVERLAY_TRAFFIC, 'n1', null));
       expect(writers).to.deep.equal(['pg2']);
+    });
+  }
+
+  for (const leader of THREE.managers) {
+    it(`finds the only operator that reaches the synchronous standbys, starting on ${leader}`, async () => {
+      const synchronous = { mode: 'any', number: 2, durability: 'required' } as const;
+      const violation = await play(
+        async (world) => {
+          await moveLeadership(world, leader);
+          const cuts = ['n1', 'n2'].flatMap((node) => bothWays(OVERLAY_TRAFFIC, node, null));
+          const heals = cuts.map((cut) => world.network.cut(cut));
+          expect(await writersAfter(world, PROGRESS_MS)).to.have.length(1);
+          for (const heal of heals) heal();
+        },
+        { ...THREE, nodes: FIVE_NODES, servers: 5, synchronous },
+      );
+      expect(violation).to.equal(null);
     });
   }
 

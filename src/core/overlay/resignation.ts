@@ -6,6 +6,7 @@
 import { type ClusterView } from '../situation';
 import { isBroken, isCutOff, lastWorkedAtMs, reportedLinks } from './links';
 import { type Link, type OverlayView } from './links';
+import { canAcknowledgeCommits } from '../replication/sync';
 import { CUT_OFF_PATIENCE_MS } from '../failover/primary-failure';
 
 /**
@@ -22,7 +23,7 @@ export interface Resignation {
 
 /**
  * `primaryNodes` contains the host names of the nodes that run a primary. `hearsNoCluster` means that this
- * operator has had time to hear from the servers, but hears no primary and no peer.
+ * operator has had time to hear from the servers, but is out of touch with every cluster.
  */
 export function findResignation(
   view: OverlayView,
@@ -88,10 +89,42 @@ function needsReplacement({ primary, state, spec, situation, nowMs }: ClusterVie
   );
 }
 
-/** Whether the leader can neither renew the primary's lease nor replace the primary. */
+/**
+ * Returns how many servers an operator must reach for commits to resume, if it is worth trying each operator.
+ * A lease alone does not help a primary that needs synchronous standbys. An operator that is cut off from the
+ * other managers may still reach enough standbys on its own node and on the workers.
+ */
+function countServersToReach({ spec, state, swarm, servers, primary }: ClusterView): number | null {
+  const { synchronous } = spec.replication;
+  if (synchronous?.durability !== 'required' || state.contract === null) return null;
+  const managers = swarm?.nodes.filter(({ isManager }) => isManager).map(({ id }) => id) ?? [];
+  if (!managers.includes(primary?.nodeId ?? '')) return null;
+  const countInReach = (manager: string): number =>
+    servers.filter(({ nodeId }) => nodeId === manager || !managers.includes(nodeId ?? '')).length;
+  const needed = synchronous.number + 1;
+  return managers.some((id) => id !== primary?.nodeId && countInReach(id) >= needed)
+    ? needed
+    : null;
+}
+
+/** Whether a leader that is cut off should prefer the primary's node, rather than take its own turn. */
+export const prefersPrimaryNode = (view: ClusterView): boolean =>
+  view.primary?.lastReport != null || countServersToReach(view) === null;
+
+function reachesTooFewServers(view: ClusterView): boolean {
+  const { state, servers, primary, situation } = view;
+  if (state.request !== null) return false;
+  if (primary?.asPrimary != null && canAcknowledgeCommits(state, situation.observation.reports)) {
+    return false;
+  }
+  return servers.filter(({ report }) => report !== null).length < (countServersToReach(view) ?? 0);
+}
+
+/** Whether the leader can neither keep the primary committing nor replace it. */
 export function isOutOfTouch(view: ClusterView): boolean {
   const { primary, servers, state, nowMs, situation } = view;
   if (nowMs - situation.observation.leadingSinceMs < CONTACT_TIMEOUT_MS) return false;
+  if (reachesTooFewServers(view)) return true;
   if (primary?.report !== null && !needsReplacement(view)) return false;
   const needed = state.request === null ? (state.contract?.peers ?? []) : [state.request.to];
   // The servers within reach may be too few for a failover, or unfit for it.

@@ -2,7 +2,7 @@
  * Runs the control loop for one cluster on the operator leader. All state that the next leader
  * needs is kept in the store.
  */
-import { isOutOfTouch } from '../../core/overlay/resignation';
+import { isOutOfTouch, prefersPrimaryNode } from '../../core/overlay/resignation';
 import { type LoginRotation } from '../../core/postgres/types';
 import { isPasswordUnverified } from '../../core/recovery/passwords';
 import { createActor, type Actor } from 'xstate';
@@ -249,6 +249,11 @@ export class ClusterController implements ClusterReconcileLoop {
         view.situation.record.deletion === null &&
         view.servers.every(({ lastReport }) => lastReport === null))
     );
+  }
+
+  get prefersPrimaryNode(): boolean {
+    const view = this.#memory.view();
+    return view !== null && prefersPrimaryNode(view);
   }
 
   get isOutOfTouch(): boolean {
