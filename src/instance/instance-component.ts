@@ -45,6 +45,7 @@ export type ComponentReportFields = Pick<
   | 'shared'
   | 'findings'
   | 'activity'
+  | 'commitDefaults'
   | 'areConnectionsHanging'
 >;
 

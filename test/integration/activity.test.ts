@@ -132,6 +132,24 @@ describe('the activity of a server', function () {
     });
   }
 
+  it('includes the defaults of synchronous_commit, also on a standby', async () => {
+    const untilReported = async (modes: string | undefined): Promise<void> => {
+      for (const server of ['pg1', 'pg2'] as const) {
+        await pair.leader.until(
+          server,
+          (each) => each.commitDefaults?.join() === modes,
+          PATIENCE_MS,
+        );
+      }
+    };
+    await sql("alter database app set synchronous_commit = 'OFF'");
+    await sql('alter role app set synchronous_commit = local');
+    await untilReported('local,off');
+    await sql('alter database app reset synchronous_commit');
+    await sql('alter role app reset synchronous_commit');
+    await untilReported(undefined);
+  });
+
   it('names the idle transaction behind which a migration and its followers wait', async () => {
     // In PostgreSQL 18, the GRANT in `connect` would wait for the lock too.
     const [idle, migrator, ...followers] = [

@@ -33,7 +33,7 @@ import { onSharedStorage, World, type Tracer } from './world/world';
 import { ReportedLoss } from './checkers/reported-loss';
 import { NoFalseRollback } from './checkers/rollbacks';
 import { drawLargeLayout, isLargeSeed } from './large';
-import { overrideSynchronousStandbys } from './override';
+import { lowerCommitDefault, overrideSynchronousStandbys } from './override';
 
 export interface RunOptions {
   /** The number of servers; null lets the seed choose. */
@@ -88,6 +88,10 @@ export const SMALL_MAX_LAG_BYTES = 4096;
 const SMALL_MAX_LAG_SHARE = 0.3;
 const SMALL_SWARM_SHARE = 0.15;
 const OVERRIDE_SHARE = 0.1;
+const OVERRIDES = [
+  ['override', overrideSynchronousStandbys],
+  ['commit default', lowerCommitDefault],
+] as const;
 const SHARED_SHARE = 0.15;
 /** The replication topologies to choose from. Most have no cascading standbys. */
 const TREES: readonly Readonly<Record<string, Pick<ServerSpec, 'upstream'>>>[] = [
@@ -159,8 +163,9 @@ async function runCluster(seed: number, options: RunOptions): Promise<Outcome> {
   await injectFaults(world, random, { planned, forMs: faultsMs });
   if (options.invariant === undefined || options.invariant === 'L1') {
     await recover(world, longestMs, (what) => fail('L1', what));
-    if (options.faults === undefined && random.fork('override').chance(OVERRIDE_SHARE)) {
-      await overrideSynchronousStandbys(world, random);
+    for (const [name, weaken] of options.faults === undefined ? OVERRIDES : []) {
+      if (!random.fork(name).chance(OVERRIDE_SHARE)) continue;
+      await weaken(world, random);
       await recover(world, longestMs, (what) => fail('L1', what));
     }
   }

@@ -39,6 +39,7 @@ const QUIET: ActivitySample = {
     oldestPrepared: null,
     horizon: null,
     readOnlyDefault: null,
+    commitDefaults: [],
     waitingCommit: null,
   },
   ...{ transactionAge: YOUNG, multixactAge: YOUNG, checksumFailures: 0 },

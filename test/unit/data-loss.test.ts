@@ -1,6 +1,7 @@
 /** A failover reports "no data lost" only with proof. */
 import { expect } from 'chai';
 import { formatDataLossHistory, summarizeDataLoss } from '../../src/cli/text/data-loss-text';
+import { isExitReportSufficient } from '../../src/core/failover/exit-report';
 import { upgradeStoredRecord } from '../../src/core/earlier-records';
 import {
   proveLosslessPromotion,
@@ -129,6 +130,27 @@ describe('the data loss of a failover', () => {
     const after = (mode: string): string =>
       summary(rejoined(failedOver(null), { losslessTerm: 1 }, committing(mode)));
     expect([after('off'), after('local')]).to.deep.equal(['data loss unknown', 'no data lost']);
+  });
+
+  it('stays unknown if SQL has made unflushed commits a default', () => {
+    const after = (mode: string): string => {
+      const situation = withReport(pair, 'pg2', { commitDefaults: [mode] });
+      return summary(rejoined(failedOver(null), { losslessTerm: 1 }, situation));
+    };
+    expect([after('OFF'), after('local')]).to.deep.equal(['data loss unknown', 'no data lost']);
+  });
+
+  it('is not ruled out by synchronous replication if SQL has lowered a default', () => {
+    const set = { number: 1, names: ['pg2'] };
+    const state = { ...pair.state!, sync: { wanted: set, guaranteed: set, barrier: null } };
+    const evidence = (server: string, mode: string): readonly unknown[] => {
+      const view = buildClusterView(withReport(pair, server, { commitDefaults: [mode] }), state);
+      const candidate = { server: view.servers[1]!, receivedLsn: LSN, priority: 100 };
+      return [proveLosslessPromotion(view, candidate), isExitReportSufficient(view)];
+    };
+    expect(evidence('pg1', 'remote_apply')).to.deep.equal(['synchronous', true]);
+    expect(evidence('pg1', 'local')).to.deep.equal([null, false]);
+    expect(evidence('pg2', 'off')).to.deep.equal([null, false]);
   });
 
   it('takes the WAL of another standby as a lower bound, and counts it once', () => {

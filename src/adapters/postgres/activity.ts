@@ -88,6 +88,10 @@ select json_build_object('writer', writer, 'role', rolname, 'database', datname)
      order by setrole = 0, setdatabase = 0 limit 1) applied
  where is_on limit 1`;
 
+const COMMIT_DEFAULTS = `
+select coalesce(json_agg(distinct lower(split_part(setting, '=', 2))), '[]')
+  from pg_db_role_setting, unnest(setconfig) setting where starts_with(setting, 'synchronous_commit=')`;
+
 const checkpoints = (majorVersion: number): string =>
   majorVersion >= FIRST_VERSION_WITH_CHECKPOINTER_VIEW
     ? "select json_build_object('timed', num_timed, 'requested', num_requested) from pg_stat_checkpointer"
@@ -118,6 +122,7 @@ select json_build_object(
   'databases', (${DATABASE_STATISTICS}),
   'slots', (${SLOTS}),
   'logins', (${LOGINS}),
+  'commitDefaults', (${COMMIT_DEFAULTS}),
   'readOnlyDefault', (${READ_ONLY_DEFAULT})) as sample`;
 
 export interface SampleRequest {

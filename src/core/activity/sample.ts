@@ -27,6 +27,8 @@ export interface ActivitySample {
   readonly slots: readonly SlotStatistics[];
   /** The requested roles that exist. */
   readonly logins: readonly LoginFacts[];
+  /** The distinct defaults of `synchronous_commit` for roles and databases. */
+  readonly commitDefaults: readonly string[];
   /** The setting that makes the transactions of one of the requested writers read-only, if any. */
   readonly readOnlyDefault: {
     readonly writer: Writer;

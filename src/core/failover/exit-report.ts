@@ -1,3 +1,4 @@
+import { listCommitDefaults } from '../replication/commit-defaults';
 import { type ClusterView } from '../situation';
 import { listAsyncCommitSessions } from '../spec/unprotected-commits';
 import { STOP_GRACE_PERIOD_MS } from '../swarm/desired';
@@ -11,7 +12,7 @@ export function isExitReportSufficient(view: ClusterView): boolean {
   const needsStandbys =
     sync.guaranteed !== null &&
     request?.acceptsLoss !== true &&
-    listAsyncCommitSessions(view.spec).length === 0;
+    listAsyncCommitSessions(view.spec, listCommitDefaults(view)).length === 0;
   return needsStandbys || hasShutdownTimeElapsed(view);
 }
 

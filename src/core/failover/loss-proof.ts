@@ -3,6 +3,7 @@
  * reported LSN is not sufficient, because it may have committed more transactions after that
  * report.
  */
+import { listCommitDefaults } from '../replication/commit-defaults';
 import { getCommitHolders } from '../replication/sync';
 import { sharedDataOwner, usesSharedStorage } from '../shared-storage/shared-storage';
 import { type ClusterView } from '../situation';
@@ -26,7 +27,8 @@ export function proveLosslessPromotion(
   // LSNs cannot rule out data loss.
   if (request?.acceptsLoss === true) return null;
   if (hasReceivedCleanShutdown(candidate, view)) return 'clean-shutdown';
-  return getCommitHolders(sync) !== null && listAsyncCommitSessions(view.spec).length === 0
+  return getCommitHolders(sync) !== null &&
+    listAsyncCommitSessions(view.spec, listCommitDefaults(view)).length === 0
     ? 'synchronous'
     : null;
 }
@@ -36,19 +38,24 @@ export function proveLosslessPromotion(
  * expiry does not guarantee this, because a paused virtual machine does not notice that time has
  * passed.
  */
-function isSharedDataFinal({ state, primary, spec }: ClusterView): boolean {
+function isSharedDataFinal(view: ClusterView): boolean {
+  const { state, primary, spec } = view;
   // A primary does not accept writes until it has taken ownership of the shared data.
   if (sharedDataOwner(state) !== state.primary) return true;
   const report = primary?.report;
   if (report?.postgres.state !== 'stopped' || state.change === null) return false;
-  return report.obeys?.rollCall === state.change.id && !allowsUnflushedCommits(spec);
+  return (
+    report.obeys?.rollCall === state.change.id &&
+    !allowsUnflushedCommits(spec, listCommitDefaults(view))
+  );
 }
 
 /**
  * Finds a failover that was recorded with unknown data loss, but whose old primary has since
  * verified that no commits were lost.
  */
-export function findDisprovedDataLoss({ state, servers, spec }: ClusterView): DataLoss | null {
+export function findDisprovedDataLoss(view: ClusterView): DataLoss | null {
+  const { state, servers, spec } = view;
   const isDisproven = ({ server, term, measured }: DataLoss): boolean => {
     const report = servers.find(({ name }) => name === server)?.report;
     return measured === null && report?.losslessTerm === term && (report.obeys?.term ?? 0) > term;
@@ -56,5 +63,5 @@ export function findDisprovedDataLoss({ state, servers, spec }: ClusterView): Da
   const loss = state.losses.find((each) => each.isGivenUp !== true && isDisproven(each));
   // If commits can be acknowledged before they are flushed, the old primary's WAL cannot prove that
   // none were lost.
-  return loss === undefined || allowsUnflushedCommits(spec) ? null : loss;
+  return loss === undefined || allowsUnflushedCommits(spec, listCommitDefaults(view)) ? null : loss;
 }

@@ -227,6 +227,8 @@ export interface Report {
   readonly interruptions?: readonly PostgresInterruption[];
   /** Problems in PostgreSQL's statistics and catalogs. Absent until they have been read. */
   readonly findings?: readonly ActivityFinding[];
+  /** The defaults of `synchronous_commit` for roles and databases, if any. Absent before 0.5.0. */
+  readonly commitDefaults?: readonly string[];
   /** The latest sample of the sessions, without query text. Older versions omit this field. */
   readonly activity?: ServerActivity;
   /** Set while the postmaster does not answer new connections. Older versions omit this field. */

@@ -1,5 +1,5 @@
 /**
- * Finds the `synchronous_commit` settings in a spec that let sessions bypass synchronous
+ * Finds the `synchronous_commit` settings that let sessions bypass synchronous
  * replication.
  */
 import { type Spec } from './spec';
@@ -20,38 +20,49 @@ export function describeUnsafeCommitMode(value: string): string | null {
 
 /**
  * Lists the sessions whose commits are not protected by synchronous replication, as phrases such as
- * `the role app`. Empty if all commits are protected.
+ * `the role app`. Empty if all commits are protected. `defaults` are the values found in the catalog.
  */
-export const listAsyncCommitSessions = (spec: Spec): readonly string[] =>
-  sessionsWith(spec, (value) => describeUnsafeCommitMode(value) !== null);
+export const listAsyncCommitSessions = (
+  spec: Spec,
+  defaults: readonly string[] = [],
+): readonly string[] =>
+  sessionsWith(spec, defaults, (value) => describeUnsafeCommitMode(value) !== null);
 
 /** Whether some commits are acknowledged before they reach the primary's own disk. */
-export const allowsUnflushedCommits = (spec: Spec): boolean =>
-  sessionsWith(spec, (value) => OFF.includes(value.trim().toLowerCase())).length > 0;
+export const allowsUnflushedCommits = (spec: Spec, defaults: readonly string[] = []): boolean =>
+  sessionsWith(spec, defaults, (value) => OFF.includes(value.trim().toLowerCase())).length > 0;
 
 function sessionsWith(
   { postgres, roles = [], databases = [] }: Spec,
+  defaults: readonly string[],
   matches: (value: string) => boolean,
 ): readonly string[] {
   const isUncovered = (settings: Readonly<Record<string, string>> = {}): boolean =>
     Object.entries(settings).some(
       ([name, value]) => name.toLowerCase() === 'synchronous_commit' && matches(value),
     );
-  return [
+  const declared = [
     ...(isUncovered(postgres.parameters) ? ['sessions that use the cluster-wide setting'] : []),
     ...roles.filter(({ settings }) => isUncovered(settings)).map(({ name }) => `the role ${name}`),
     ...databases
       .filter(({ settings }) => isUncovered(settings))
       .map(({ name }) => `the database ${name}`),
   ];
+  const other = declared.length === 0 ? '' : 'other ';
+  return defaults.some(matches)
+    ? [...declared, `any ${other}role or database with a lower default`]
+    : declared;
 }
 
 /**
  * Describes the commits that synchronous replication does not protect, for example `commits of the
  * role app (synchronous_commit)`. Returns null if all commits are protected.
  */
-export function describeAsyncCommitRisk(spec: Spec): string | null {
-  const sessions = listAsyncCommitSessions(spec);
+export function describeAsyncCommitRisk(
+  spec: Spec,
+  defaults: readonly string[] = [],
+): string | null {
+  const sessions = listAsyncCommitSessions(spec, defaults);
   return sessions.length === 0
     ? null
     : `commits from ${sessions.join(' and ')} (because of synchronous_commit)`;

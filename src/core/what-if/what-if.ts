@@ -10,6 +10,7 @@ import {
   type DowntimeEstimate,
 } from '../spec/expectations';
 import { computeLeaseTimings } from '../failover/lease';
+import { listCommitDefaults } from '../replication/commit-defaults';
 import { describeAsyncCommitRisk } from '../spec/unprotected-commits';
 import { formatDuration, formatSize } from '../spec/quantities';
 import { type ClusterSnapshot, type ClusterView } from '../situation';
@@ -198,14 +199,15 @@ function predictFailover(
   };
 }
 
-function predictDataLoss({ sync }: ClusterState, { state, spec }: ClusterView): PredictedDataLoss {
+function predictDataLoss({ sync }: ClusterState, view: ClusterView): PredictedDataLoss {
+  const { state, spec } = view;
   const knownBytes = state.lastChange?.lostBytes ?? 0;
   if (spec.sharedStorage !== undefined) {
     return { knownBytes, because: describeSharedStorageDataLoss(spec) };
   }
   if (sync.guaranteed !== null) {
     const place = describeSyncSet(sync.guaranteed);
-    const uncovered = describeAsyncCommitRisk(spec);
+    const uncovered = describeAsyncCommitRisk(spec, listCommitDefaults(view));
     const because =
       uncovered === null
         ? `none (every acknowledged commit is replicated to ${place})`

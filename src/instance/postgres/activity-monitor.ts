@@ -84,7 +84,12 @@ export class ActivityMonitor implements Worker, InstanceComponent {
       ...(this.#findings ?? []),
     ];
     if (this.#findings === null && findings.length === 0) return {};
-    return this.#activity === null ? { findings } : { findings, activity: this.#activity };
+    const commitDefaults = this.#previous?.sample.commitDefaults ?? [];
+    return {
+      findings,
+      ...(this.#activity === null ? {} : { activity: this.#activity }),
+      ...(commitDefaults.length === 0 ? {} : { commitDefaults }),
+    };
   }
 
   isEnabled(): boolean {

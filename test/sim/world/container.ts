@@ -216,6 +216,7 @@ export class Container {
       watchdog: new SimWatchdog(this.#watchdogProcess, this.manager, model, onChange),
       others: [
         { report: () => ({ workers: [] }) },
+        { report: () => (model.commitsLocally ? { commitDefaults: ['local'] } : {}) },
         sharedData(model, world, state),
         model.disk.createMonitor({
           postgres: () => postgres.report,

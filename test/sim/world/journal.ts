@@ -16,6 +16,8 @@ export type WorldEvent =
       readonly at: Position;
       /** The commit waited for synchronous standbys. */
       readonly isSynchronous: boolean;
+      /** Set if the session has lowered `synchronous_commit`. */
+      readonly isLocal?: true;
     }
   /** A standby was promoted, so only its WAL up to this position survives. */
   | { readonly kind: 'promoted'; readonly server: string; readonly from: Position }

@@ -130,6 +130,8 @@ export class Postgres {
   readonly #world: PostgresWorld;
   data: Data | null = null;
   logicalSlots: readonly LogicalSlotReport[] = [];
+  /** Whether a database has the default `synchronous_commit = local`. */
+  commitsLocally = false;
   /** The value of `synchronized_standby_slots`. */
   awaitedSlots: readonly string[] | null = null;
   /** The ID assigned when the volume was populated. */
@@ -438,6 +440,10 @@ export class Postgres {
   #write(run: Run, data: Data): void {
     data.end = after(data.end);
     run.waiting.push(data.end);
+    if (this.commitsLocally) {
+      const commit = { server: this.server, at: data.end, isSynchronous: false };
+      this.#world.happen({ kind: 'acknowledged', ...commit, isLocal: true });
+    }
     this.release();
     this.#pump(run);
   }
