@@ -27,7 +27,9 @@ describe('a restore of an idle database', function () {
     await pg1.sql('create table numbers (n int)');
     await pg1.sql('insert into numbers values (1)');
     await server.backUp();
+    await pg1.sql("select pg_create_restore_point('deploy')");
     await pg1.sql('insert into numbers values (2)');
+    await pg1.sql("select pg_create_restore_point('deploy')");
     between = await pg1.sql(CLOCK);
     await pg1.sql("select pg_create_restore_point('before three')");
     third = await pg1.sql('insert into numbers values (3) returning pg_current_xact_id()');
@@ -89,6 +91,7 @@ describe('a restore of an idle database', function () {
     { name: 'the last LSN', target: () => ({ lsn: quietLsn }), rows: '1 2 3' },
     { name: 'a time between two commits', target: () => ({ time: between }), rows: '1 2' },
     { name: 'a restore point', target: () => ({ name: 'before three' }), rows: '1 2' },
+    { name: 'the last use of a name', target: () => ({ name: 'deploy' }), rows: '1 2' },
     { name: 'a transaction', target: () => ({ xid: third }), rows: '1 2 3' },
     {
       name: 'just before a transaction',

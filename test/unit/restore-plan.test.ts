@@ -87,6 +87,35 @@ describe('restore planning', () => {
     expect(message).to.include('damaged WAL files (segment 000000010000000000000010)');
   });
 
+  it('stops at the last restore point with a name, wherever the backups are', async () => {
+    const parsed = parseRecoveryTarget({ name: 'deploy' });
+    if (parsed.kind === 'findings') throw new Error('invalid target');
+    // Two of these are within a backup.
+    const places = [2.25, 3.25, 4.25, 4.75, 9.25, 10.25, 11.25, 19.25];
+    for (let subset = 1; subset < 2 ** places.length; subset += 1) {
+      const used = places.filter((_, bit) => Math.floor(subset / 2 ** bit) % 2 === 1);
+      const readEvents: WalReader['readEvents'] = (_, { from, to }) =>
+        Promise.resolve(
+          used
+            .filter((at) => from <= at && at < to + 1)
+            .map((at) => ({ kind: 'name', name: 'deploy', lsn: position(at) })),
+        );
+      const { backup, target } = await planRestore(
+        { target: parsed.target, backup: null },
+        {
+          archive: { contents: () => Promise.resolve(WORLD) },
+          records: { ...records, readEvents },
+          catalogue: { list: () => Promise.resolve({ backups: BACKUPS, broken: [] }) },
+        },
+      );
+      const start = { a: 1, b: 4, c: 10 }[backup]!;
+      const stop =
+        target.point.kind === 'lsn' ? target.point.lsn : position(used.find((at) => at >= start)!);
+      expect(stop, used.join()).to.equal(position(used.at(-1)!));
+      expect(used.at(-1)).to.be.above(start + 0.5);
+    }
+  });
+
   it('does not treat the last archived WAL as the end of a timeline that continued', () => {
     const parsed = parseRecoveryTarget({ time: hour(9), timeline: 1 });
     if (parsed.kind === 'findings') throw new Error('invalid target');

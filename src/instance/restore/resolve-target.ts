@@ -14,6 +14,7 @@ import { type RecoveryStopPoint } from '../../core/restore/stop-point';
 import {
   findUncommittedDestructiveOperation,
   findRecoveryStopPoint,
+  listRestorePoints,
   type UncommittedDestructiveOperation,
   type WalSearchRange,
 } from './stop-search';
@@ -63,6 +64,8 @@ export async function resolveRecoveryTarget(
     const range = buildSearchRange(backup, backups[index - 1] ?? null, context);
     const stop = await findRecoveryStopPoint(records, range, target);
     if (stop === null) continue;
+    const reused = await resolveReusedName(request, { backup, range }, context);
+    if (reused !== null) return reused;
     const unfinishedOperation = await findUncommittedDestructiveOperation(records, range, stop);
     if (unfinishedOperation !== null) return justBefore(unfinishedOperation, request, stop);
     const placed = {
@@ -74,6 +77,33 @@ export async function resolveRecoveryTarget(
     return mayEndAtTarget(target, stop, context.wal) ? { ...placed, isBehindAll: true } : placed;
   }
   return resolveTargetPastEnd(request, context);
+}
+
+/**
+ * PostgreSQL stops at the first restore point with a name, so its choice depends on the backup. Unless
+ * the user chose the backup, the last one is restored by its LSN. Returns null if there is only one.
+ */
+async function resolveReusedName(
+  { target, backup: chosen }: RestoreRequest,
+  { backup, range }: { readonly backup: BaseBackup; readonly range: WalSearchRange },
+  context: ResolutionContext,
+): Promise<RecoveryTargetResolution | null> {
+  if (target.point.kind !== 'name' || chosen !== null) return null;
+  const replayed = { ...range, fromLsn: backup.startLsn };
+  const [lsn, previous] = (
+    await listRestorePoints(context.records, replayed, target.point.name)
+  ).toReversed();
+  if (lsn === undefined || previous === undefined) return null;
+  const resolution = await resolveRecoveryTarget(
+    { target: { ...target, point: { kind: 'lsn', lsn } }, backup: null },
+    { ...context, choice: { ...context.choice, backup, fallbacks: [] } },
+  );
+  if (resolution.kind === 'refused') return resolution;
+  const note = `${describeRecoveryTarget(target)} was created more than once, so recovery stops at the last one (${lsn}). The previous one is at ${previous}`;
+  return {
+    ...resolution,
+    caveat: resolution.caveat === null ? note : `${note}; ${resolution.caveat}`,
+  };
 }
 
 /** A record in a later segment does not show that the one at the target LSN is readable. */

@@ -82,6 +82,24 @@ export async function findRecoveryStopPoint(
   }
 }
 
+/** Lists the restore points with this name in all segments of the range, in order. */
+export async function listRestorePoints(
+  records: WalReader,
+  range: WalSearchRange,
+  name: string,
+): Promise<readonly Lsn[]> {
+  const { fromLsn, segmentBytes, last } = range;
+  const found: Lsn[] = [];
+  for (let from = segmentNumberAtLsn(fromLsn, segmentBytes); from <= last; from += BATCH_SEGMENTS) {
+    const to = Math.min(from + BATCH_SEGMENTS - 1, last);
+    const marks = await records.readEvents(range, { from, to }, ['XLOG']);
+    found.push(
+      ...marks.flatMap((mark) => (mark.kind === 'name' && mark.name === name ? mark.lsn : [])),
+    );
+  }
+  return found;
+}
+
 /**
  * Finds a destructive operation in progress at `stop`. Returns null if the data is intact there.
  */

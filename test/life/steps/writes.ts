@@ -38,6 +38,8 @@ export async function remember(life: Life): Promise<void> {
   const fresh = model.fresh + 1;
   const name = `p${fresh}`;
   const insert = `insert into ${MARKS} select n, '${name}', ${pad(`'${name}'`)} from (values (${fresh})) as m(n) returning pg_current_xact_id()::text as xid`;
+  // A script that creates a restore point before each migration reuses its name.
+  if (fresh % 3 !== 0) await life.sql('app', `select pg_create_restore_point('${name}')`);
   const [row] = await life.sql('app', insert);
   const [point] = await life.sql(
     'app',
