@@ -16,11 +16,16 @@ import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { expect } from 'chai';
 import sinon from 'sinon';
+import { selectReportedEarlierBackups } from '../../src/core/backup/backup';
 import { type Backup } from '../../src/core/backup/types';
 import { type BackupFileList } from '../../src/core/backup/file-list';
 import { BackupCatalogue, UNVERIFIED_MARKER_FILE } from '../../src/instance/backup/catalogue';
 import { BackupCopier, type BackupPeers } from '../../src/instance/backup/copies';
 import { listFilesWithChecksums } from '../../src/instance/backup/list-files';
+import {
+  listEarlierBackups,
+  storeSystemChanges,
+} from '../../src/instance/major-upgrade/earlier-archives';
 import { eventually } from '../support/eventually';
 import { failureOf } from '../support/failure';
 import { permit } from '../../src/core/retention/permit';
@@ -88,6 +93,19 @@ describe('the backup catalogue', () => {
     await catalogue.recordVerification('a', verification);
     expect(await catalogue.get('a')).to.deep.equal({ ...describing('a', null), verification });
     expect(readdirSync(at('incoming'))).to.deep.equal([]);
+  });
+
+  it('finds a dump from before a major upgrade behind many newer backups', async () => {
+    await put('a', null, { method: 'dump', wal: null });
+    for (let n = 0; n < 40; n += 1) {
+      mkdirSync(at(`backups/b${n}`));
+      writeFileSync(at(`backups/b${n}/backup.json`), JSON.stringify(describing(`b${n}`, null)));
+    }
+    await storeSystemChanges(volume, '8', [{ from: SYSTEM, to: '8', atMs: 1, timeline: 1 }]);
+    const earlier = await listEarlierBackups(volume, '8');
+    expect(earlier[0]?.id).to.equal('a');
+    const reported = selectReportedEarlierBackups(earlier);
+    expect([reported[0]?.id, reported.length]).to.deep.equal(['a', 31]);
   });
 
   it('recreates directories that were removed while it was open', async () => {

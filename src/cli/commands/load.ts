@@ -89,8 +89,10 @@ function requireDump(
 ): Pick<BackupStatus, 'id' | 'omittedUnlogged'> {
   const found = [...backups, ...earlierBackups].find((each) => each.id === id);
   if (found === undefined) {
+    const report = view.primary?.lastReport;
+    const lists = [report?.backups ?? [], report?.majorUpgrade?.earlierBackups ?? []];
     // The primary refuses the load if it has no such dump.
-    if (isBackupId(id) && mayOmitDump(view.primary?.lastReport?.backups ?? [], id)) return { id };
+    if (isBackupId(id) && lists.some((each) => mayOmitDump(each, id))) return { id };
     const unlisted = describeUnlistedBackups(view);
     const missing = unlisted === null ? 'does not exist' : `was not found, but ${unlisted}`;
     const text = isBackupId(id)

@@ -25,7 +25,7 @@ export const summarizeBackup = (
   ...(backup.isUnverified === true ? { isUnverified: true } : {}),
 });
 
-const REPORTED_BACKUPS = { recent: 50, total: 200 };
+const REPORTED_BACKUPS = { recent: 50, earlier: 30, total: 200 };
 
 /**
  * Limits the size of a report. Older incremental backups are omitted first, so that a frequent schedule
@@ -40,6 +40,17 @@ export const selectReportedBackups = (
     )
     .slice(-REPORTED_BACKUPS.total);
 
+/** The same for the backups from before a major upgrade, of which only the dumps can be loaded. */
+export const selectReportedEarlierBackups = <Each extends Pick<BackupSummary, 'method'>>(
+  backups: readonly Each[],
+): readonly Each[] =>
+  backups
+    .filter(
+      ({ method }, index) =>
+        method === 'dump' || index >= backups.length - REPORTED_BACKUPS.earlier,
+    )
+    .slice(-REPORTED_BACKUPS.total);
+
 /** Whether a server may have a dump that is too old for its report. */
-export const mayOmitDump = (reported: readonly BackupSummary[], id: string): boolean =>
+export const mayOmitDump = (reported: readonly Pick<BackupSummary, 'id'>[], id: string): boolean =>
   reported.length >= REPORTED_BACKUPS.recent && reported.every((each) => id < each.id);

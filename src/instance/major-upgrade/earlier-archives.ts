@@ -13,9 +13,6 @@ import { type SystemChange } from '../../core/major-upgrade/types';
 import { type EarlierBackup } from '../../core/major-upgrade/protocol';
 import { BackupCatalogue } from '../backup/catalogue';
 
-/** Limits the size of a report. */
-const MAX_BACKUPS = 30;
-
 export async function storeSystemChanges(
   volume: string,
   systemIdentifier: string,
@@ -57,7 +54,7 @@ export function summarizeEarlierBackup(
   return omittedUnlogged === undefined ? backup : { ...backup, omittedUnlogged };
 }
 
-/** Lists the newest backups of those systems, except any that failed verification. */
+/** Lists the backups of those systems, oldest first, except any that failed verification. */
 export async function listEarlierBackups(
   volume: string,
   current: string,
@@ -68,5 +65,5 @@ export async function listEarlierBackups(
     const intact = backups.filter(({ verification }) => verification?.problem == null);
     found.push(...intact.map((each) => summarizeEarlierBackup(each, systemIdentifier)));
   }
-  return found.toSorted((a, b) => a.id.localeCompare(b.id)).slice(-MAX_BACKUPS);
+  return found.toSorted((a, b) => a.id.localeCompare(b.id));
 }

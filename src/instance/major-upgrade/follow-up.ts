@@ -1,4 +1,5 @@
 /** Reports the server's major versions, and runs the background work that follows an upgrade. */
+import { selectReportedEarlierBackups } from '../../core/backup/backup';
 import {
   type MajorUpgradeReport,
   type UpgradeFollowUp,
@@ -166,7 +167,11 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
       this.#order.changes ?? [],
     );
     const backups = await listEarlierBackups(environment.archiveVolume, stored.systemIdentifier);
-    this.#history = { key, backups, atMs: performance.now() };
+    this.#history = {
+      key,
+      backups: selectReportedEarlierBackups(backups),
+      atMs: performance.now(),
+    };
   }
 
   async #cleanUp(): Promise<void> {
