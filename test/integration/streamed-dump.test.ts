@@ -53,6 +53,7 @@ describe('a streamed dump', function () {
     await sql(
       `create schema s; create table s.t (v text) partition by list (v);
        create table s."Part 1" partition of s.t default; insert into s.t values ('in a partition');
+       create schema history; create table history.old partition of s.t for values in ('old');
        create table t as select 'in public' v;
        create table large as select repeat('x', 1000) from generate_series(1, 30000)`,
       { database: 'shop' },
@@ -65,6 +66,15 @@ describe('a streamed dump', function () {
     const { text, error } = await read(dump({ schemas: ['s'], tables: ['t'] }));
     expect(error).to.equal(null);
     expect(text).to.include('in a partition').and.not.include('in public');
+  });
+
+  it('warns about rows that are stored outside the named schemas', async () => {
+    expect((await read(dump({ schemas: ['s'] }))).warnings).to.deep.equal([
+      'warning: the dump omits the rows of s.t that are stored in schema history. To include them, dump the whole database',
+    ]);
+    for (const schemas of [['s', 'history'], ['public']]) {
+      expect((await read(dump({ schemas }))).warnings).to.deep.equal([]);
+    }
   });
 
   it('fails if one of the tables does not exist', async () => {

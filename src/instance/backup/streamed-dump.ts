@@ -68,6 +68,10 @@ async function runDump(
   const options = { binDirectory, variables, signal };
   const version = await detectPostgresMajorVersion(binDirectory);
   const selection = buildStreamedDumpArguments(request, version);
+  if (request.schemas.length > 0 && request.tables.length === 0) {
+    for (const warning of await describeOmittedChildren(selection, options))
+      streams.onLine?.(warning);
+  }
   const needsChildren = version < TABLE_AND_CHILDREN_SINCE && request.tables.length > 0;
   const children = needsChildren ? await listChildTables(selection, options) : [];
   await runPostgresClient('pg_dump', [...selection, ...children.map((name) => `--table=${name}`)], {
@@ -77,7 +81,7 @@ async function runDump(
 }
 
 /** Only pg_dump knows which tables its patterns match. Its verbose comments contain their OIDs. */
-async function listChildTables(
+async function listSelectedOids(
   selection: readonly string[],
   options: ClientProgramOptions,
 ): Promise<readonly string[]> {
@@ -86,15 +90,54 @@ async function listChildTables(
     [...selection, '--format=plain', '--section=pre-data', '--verbose'],
     options,
   );
-  const oids = [...schema.matchAll(/^-- TOC entry \d+ \(class 1259 OID (\d+)\)$/gm)].map(
-    ([, oid]) => oid,
+  return [...schema.matchAll(/^-- TOC entry \d+ \(class 1259 OID (\d+)\)$/gm)].map(
+    ([, oid = '']) => oid,
   );
+}
+
+async function listChildTables(
+  selection: readonly string[],
+  options: ClientProgramOptions,
+): Promise<readonly string[]> {
+  const oids = await listSelectedOids(selection, options);
   const query = `with recursive child(id) as (
       select inhrelid from pg_inherits where inhparent = any('{${oids.join()}}')
       union select inhrelid from pg_inherits join child on inhparent = id)
     select coalesce(json_agg(id::regclass::text), '[]') from child`;
+  return await queryList<string>(query, options);
+}
+
+const CHILDREN_IN_OTHER_SCHEMAS_SQL = `select coalesce(json_agg(pair), '[]') from (
+  select p.oid::text as parent, min(c.oid)::text as child,
+         p.oid::regclass::text as name, c.relnamespace::regnamespace::text as schema
+    from pg_inherits join pg_class p on p.oid = inhparent join pg_class c on c.oid = inhrelid
+   where c.relnamespace <> p.relnamespace and c.relkind in ('r', 'p') and c.relpersistence <> 't'
+   group by p.oid, c.relnamespace) pair`;
+
+/** `--schema` silently omits the partitions in other schemas, such as all chunks of a hypertable. */
+async function describeOmittedChildren(
+  selection: readonly string[],
+  options: ClientProgramOptions,
+): Promise<readonly string[]> {
+  const pairs = await queryList<Record<'parent' | 'child' | 'name' | 'schema', string>>(
+    CHILDREN_IN_OTHER_SCHEMAS_SQL,
+    options,
+  );
+  const selected = new Set(pairs.length === 0 ? [] : await listSelectedOids(selection, options));
+  return pairs
+    .filter(({ parent, child }) => selected.has(parent) && !selected.has(child))
+    .map(
+      ({ name, schema }) =>
+        `warning: the dump omits the rows of ${name} that are stored in schema ${schema}. To include them, dump the whole database`,
+    );
+}
+
+async function queryList<Row>(
+  query: string,
+  options: ClientProgramOptions,
+): Promise<readonly Row[]> {
   const settings = { search_path: 'pg_catalog' };
   return JSON.parse(
     await runPostgresClient('psql', ['-XAtc', query], { ...options, settings }),
-  ) as readonly string[];
+  ) as readonly Row[];
 }
