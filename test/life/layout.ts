@@ -88,6 +88,8 @@ export function wantedOf(layout: Layout): Wanted {
       // Only steps may commit transactions, so that recovery targets are exact.
       autovacuum: 'off',
       summarize_wal: summarizesWal ? 'on' : 'off',
+      // Temporary servers recover differently if they have libraries.
+      ...(version === 18 ? { shared_preload_libraries: 'pg_stat_statements' } : {}),
     },
     ...(store === 'none' ? {} : { keys: [1] }),
     ...(isDelayed ? { serverFields: { pg3: { applyDelay: '2s' } } } : {}),

@@ -1,5 +1,6 @@
 /** Builds the command-line arguments for pg_dump and pg_restore. */
 import { renderParameterLines, LOG_LINE_PREFIX } from '../postgres/settings';
+import { WITHOUT_WORKERS } from '../postgres/temporary-settings';
 import { type Compression } from '../spec/spec';
 
 export interface DumpPlan {
@@ -172,9 +173,7 @@ export const renderDumpVerificationSettings = (
     listen_addresses: '',
     log_line_prefix: LOG_LINE_PREFIX,
     max_connections: '20',
-    // Prevent jobs in the dump (pg_cron, subscriptions) from starting.
-    max_logical_replication_workers: '0',
-    max_worker_processes: '0',
+    ...WITHOUT_WORKERS,
     max_wal_senders: '0',
     max_wal_size: '256MB',
     shared_buffers: '64MB',

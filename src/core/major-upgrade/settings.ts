@@ -1,6 +1,7 @@
 /** The settings of the temporary servers that pg_upgrade starts. */
 import { buildSessionOptions, EVENT_TRIGGERS_SETTING_SINCE } from '../postgres/session';
 import { renderParameterLines } from '../postgres/settings';
+import { selectLibraryParameters, WITHOUT_WORKERS } from '../postgres/temporary-settings';
 
 type Parameters = Readonly<Record<string, string>>;
 
@@ -9,7 +10,6 @@ type Parameters = Readonly<Record<string, string>>;
  * linked standby finds in the control file and must match.
  */
 const SCHEMA_PARAMETERS: readonly string[] = [
-  'shared_preload_libraries',
   'max_connections',
   'max_wal_senders',
   'max_locks_per_transaction',
@@ -19,10 +19,8 @@ const SCHEMA_PARAMETERS: readonly string[] = [
 /**
  * Nothing may write to a table while pg_upgrade runs. The change would not reach the files that the
  * standbys link, and pg_upgrade has already read the next transaction ID.
+ * These options disable login triggers, and override settings such as `statement_timeout`.
  */
-const WITHOUT_WORKERS = { max_worker_processes: '0', max_logical_replication_workers: '0' };
-
-/** Disables login triggers for the same reason, and overrides settings such as `statement_timeout`. */
 export const buildUpgradeSessionOptions = (from: number): string =>
   buildSessionOptions(
     'user',
@@ -32,11 +30,9 @@ export const buildUpgradeSessionOptions = (from: number): string =>
 
 /** Renders `postgresql.conf` for a data directory that only pg_upgrade uses. */
 export function renderUpgradeSettings(user: Parameters, more: Parameters = {}): string {
-  const needed = Object.entries(user).filter(
-    ([name]) => SCHEMA_PARAMETERS.includes(name) || name.includes('.'),
-  );
+  const needed = selectLibraryParameters(user, SCHEMA_PARAMETERS);
   const fixed = { jit: 'off', lc_messages: 'C', ...WITHOUT_WORKERS };
-  return `${renderParameterLines({ ...Object.fromEntries(needed), ...fixed, ...more }).join('\n')}\n`;
+  return `${renderParameterLines({ ...needed, ...fixed, ...more }).join('\n')}\n`;
 }
 
 /**

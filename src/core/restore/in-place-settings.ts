@@ -13,6 +13,7 @@ import {
   type ServerEnvironment,
   userParameters,
 } from '../postgres/settings';
+import { WITHOUT_WORKERS } from '../postgres/temporary-settings';
 import { buildRecoveryTargetParameters } from './target';
 import { type RestoreTarget } from './types';
 
@@ -56,10 +57,7 @@ export function renderRestoreConfig(settings: RestoreSettings): string {
     // Disable hot standby. Otherwise, recovery would wait for conflicting queries, and would pause
     // indefinitely if the WAL required a higher limit such as `max_connections`.
     hot_standby: 'off',
-    max_logical_replication_workers: '0',
-    // Disable all background workers, including those of extensions. PostgreSQL itself does not
-    // need any.
-    max_worker_processes: '0',
+    ...WITHOUT_WORKERS,
     primary_conninfo: '',
     recovery_end_command: '',
     recovery_min_apply_delay: '0',

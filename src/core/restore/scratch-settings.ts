@@ -4,7 +4,8 @@
  * ignored, because it refers to the cluster's port, archive and upstream.
  */
 import { buildRecoveryOriginLimit } from '../postgres/limits';
-import { renderParameterLines, LOG_LINE_PREFIX } from '../postgres/settings';
+import { renderParameterLines, LOG_LINE_PREFIX, userParameters } from '../postgres/settings';
+import { selectLibraryParameters, WITHOUT_WORKERS } from '../postgres/temporary-settings';
 import { buildRecoveryTargetParameters } from './target';
 import { type RestoreTarget } from './types';
 
@@ -62,11 +63,21 @@ export interface ScratchServerSettings {
   readonly keepsData: boolean;
 }
 
+/** Selects the spec's parameters that a copy needs. A dump of many partitions needs the locks. */
+export const selectScratchParameters = (
+  settings: Pick<ScratchServerSettings, 'parameters'>,
+): ScratchServerSettings['parameters'] =>
+  selectLibraryParameters(userParameters(settings), ['max_locks_per_transaction']);
+
 /** Renders `postgresql.conf` for the temporary server. */
 export function renderScratchServerSettings(settings: ScratchServerSettings): string {
   const { socketDirectory, port, restoreCommand, target, minimums, parameters } = settings;
   const { isOpen, keepsData } = settings;
-  const needed = Object.entries(minimums).map(([name, value]) => [name, String(value)] as const);
+  const needed = Object.entries(minimums).map(
+    ([name, value]) => [name, String(Math.max(value, Number(parameters[name]) || 0))] as const,
+  );
+  const mayRunJobs =
+    (parameters['shared_preload_libraries'] ?? '') !== '' && target.action === 'promote';
   return text([
     '# Written by pgswarm for a copy that is thrown away.',
     '',
@@ -77,6 +88,7 @@ export function renderScratchServerSettings(settings: ScratchServerSettings): st
       ...buildRecoveryOriginLimit(settings.majorVersion, parameters),
       ...(keepsData ? PERSISTENT_COPY_SETTINGS : {}),
       ...Object.fromEntries(needed),
+      ...(mayRunJobs ? { ...WITHOUT_WORKERS, hot_standby: 'off' } : {}),
       ...buildRecoveryTargetParameters(target),
       listen_addresses: isOpen ? '*' : '',
       // Default to read-only transactions, because any writes would be lost when the copy is

@@ -13,6 +13,7 @@ import { openOffSiteRepository } from '../../adapters/remote/off-site-repository
 import { type Log } from '../../adapters/log';
 import { DEFAULT_WAL_SEGMENT_BYTES } from '../../core/archive/wal-files';
 import { describeRestoreSource } from '../../core/restore/bootstrap';
+import { selectScratchParameters } from '../../core/restore/scratch-settings';
 import { type BootstrapRestoreConfig } from '../../core/restore/types';
 import { type RecoveryResult } from '../../core/restore/recovery';
 import {
@@ -21,7 +22,6 @@ import {
   WAL_SUMMARY_CONFIG_FILE,
   SYNC_REPLICATION_CONFIG_FILE,
   UPSTREAM_CONFIG_FILE,
-  userParameters,
 } from '../../core/postgres/settings';
 import { type SubscriptionSpec } from '../../core/spec/spec';
 import { BACKUP_MANIFEST_FILE } from '../backup/catalogue';
@@ -79,12 +79,11 @@ export function createRestoreInitializer(
   order: BootstrapRestoreConfig,
 ): (options: NewDataDirectoryOptions) => Promise<void> {
   const { parameters = {}, logical } = state.values.assignment?.settings ?? {};
-  const libraries = userParameters({ parameters })['shared_preload_libraries'];
   return async (options) => {
     const common = {
       ...options,
       spoolDirectory: join(spoolDirectoryPath(environment.dataVolume), 'restore'),
-      parameters: libraries === undefined ? {} : { shared_preload_libraries: libraries },
+      parameters: selectScratchParameters({ parameters }),
       cluster: environment.cluster,
       subscriptions: logical?.subscriptions ?? [],
       log,

@@ -9,6 +9,7 @@ import { type InstanceSettings, type Report } from '../../core/protocol';
 import { buildCorruptionReport } from '../../core/remote/damage';
 import { type UploadPart } from '../../core/remote/parts';
 import { verifyDrillEndLsn } from '../../core/restore/drill-position';
+import { selectScratchParameters } from '../../core/restore/scratch-settings';
 import {
   type RecoveryProblem,
   type ScratchRestoreInstruction,
@@ -294,7 +295,7 @@ export class ScratchRestoreRunner {
     const query = { name: 'the validation query in the cluster file', database: settings.database };
     const { restoredTo, durations, problem, upgrade } = await runRestoreDrill(
       {
-        ...this.#recoveryOf(order, { plan, copy }),
+        ...this.#recoveryOf(order, settings, { plan, copy }),
         target: { ...DRILL_RECOVERY_TARGET, timeline },
         backup,
         queries:
@@ -337,7 +338,7 @@ export class ScratchRestoreRunner {
     const preview = {
       copy,
       backup: plan.backup,
-      recovery: this.#recoveryOf(order, { plan, copy }),
+      recovery: this.#recoveryOf(order, settings, { plan, copy }),
       access: { port: this.#options.previewPort, hba: settings.hba },
       reportProgress: this.#progressReporter(order),
       isForDump: order.isForDump === true,
@@ -350,13 +351,26 @@ export class ScratchRestoreRunner {
     return await runRestorePreview(preview, abort.signal);
   }
 
-  #recoveryOf(order: ScratchRestoreInstruction, { plan, copy }: Attempt): RecoveryRequest {
+  #recoveryOf(
+    order: ScratchRestoreInstruction,
+    settings: InstanceSettings,
+    { plan, copy }: Attempt,
+  ): RecoveryRequest {
     const reportProgress = this.#progressReporter(order);
     const { target, expected, isBehindAll } = plan;
     const { restoreCommand, inspectArchive } = copy;
     const onProgress: RecoveryRequest['onProgress'] = ({ share }) =>
       reportProgress(`replaying WAL, ${share}`);
-    return { target, expected, isBehindAll, restoreCommand, inspectArchive, onProgress };
+    const parameters = selectScratchParameters(settings);
+    return {
+      target,
+      expected,
+      isBehindAll,
+      parameters,
+      restoreCommand,
+      inspectArchive,
+      onProgress,
+    };
   }
 
   #progressReporter(order: ScratchRestoreInstruction): (words: string) => void {

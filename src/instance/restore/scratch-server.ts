@@ -6,6 +6,7 @@
 import { chmod, readdir, rm, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { parseControlData } from '../../adapters/postgres/control-data';
@@ -157,7 +158,11 @@ export class ScratchServer {
       await this.#prepare(order, minimums);
       const observation = await this.#run(order, control.segmentBytes, signal);
       const recovery = this.#evaluateResult(observation);
-      const isTooLow = recovery.problem?.reason === 'ParameterTooLow';
+      // Without hot standby, a low limit is an ordinary error. Replay has updated the control file.
+      const recorded = recovery.end === 'failed' ? (await this.#readControl()).minimums : {};
+      const raised = mergeRecoveryParameterLimits(minimums, recorded);
+      const isTooLow =
+        recovery.problem?.reason === 'ParameterTooLow' || !isDeepStrictEqual(raised, minimums);
       const isAtEnd =
         TARGET_NOT_REACHED.test(observation.log.failure ?? '') && order.isBehindAll === true;
       if (!(isTooLow || isAtEnd) || starts === MAX_STARTS) return recovery;
@@ -166,7 +171,7 @@ export class ScratchServer {
       }
       // The original server raised these parameters after the backup was taken. Restart with the
       // higher values to resume replay.
-      minimums = mergeRecoveryParameterLimits(minimums, observation.log.tooLow);
+      minimums = mergeRecoveryParameterLimits(raised, observation.log.tooLow);
       await this.stop();
     }
   }
@@ -285,7 +290,7 @@ export class ScratchServer {
     order: RecoveryRequest,
   ): Promise<Pick<RecoveryObservation, 'end' | 'replayed'>> {
     let replayed = NOTHING_REPLAYED;
-    await postmaster.ready();
+    await postmaster.ready(false);
     while (!postmaster.hasExited) {
       const row = await this.#observe();
       if (row !== null) {
