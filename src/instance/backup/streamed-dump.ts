@@ -69,8 +69,9 @@ async function runDump(
   const version = await detectPostgresMajorVersion(binDirectory);
   const selection = buildStreamedDumpArguments(request, version);
   if (request.schemas.length > 0 && request.tables.length === 0) {
-    for (const warning of await describeOmittedChildren(selection, options))
+    for (const warning of await describeOmittedChildren(selection, options)) {
       streams.onLine?.(warning);
+    }
   }
   const needsChildren = version < TABLE_AND_CHILDREN_SINCE && request.tables.length > 0;
   const children = needsChildren ? await listChildTables(selection, options) : [];
