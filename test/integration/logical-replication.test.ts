@@ -394,6 +394,30 @@ describe('declared publications and subscriptions', function () {
       await fc.assert(property, { numRuns: 10, endOnFailure: true });
     });
 
+    it('skip no change if they move to a newer publication while they are behind', async () => {
+      for (const earlier of [[{ tables: ['edited.marker'] }], []]) {
+        for (const later of Object.values(FORMS)) {
+          await start();
+          const first = publication({ name, ...form });
+          await publish(first, ...earlier.map((each) => publication({ name: 'next', ...each })));
+          // The conflict holds the subscriber back.
+          const conflict = serial + 1;
+          subscriber.sql(`insert into edited.item values (${conflict})`);
+          write();
+          write();
+          name = 'next';
+          await publish(first, publication({ name, ...later }));
+          await check();
+          subscriber.sql(`delete from edited.item where id = ${conflict}`);
+          expect(await settle()).to.equal(null);
+          expect(rowsOf(subscriber, 'edited.item')).to.equal(rowsOf(publisher, 'edited.item'));
+          expect(subscriber.sql('select subpublications from pg_subscription')).to.include(
+            '{next}',
+          );
+        }
+      }
+    });
+
     it('do not duplicate rows when they are declared again, whatever the key', async () => {
       const copied: string[] = [];
       for (const key of [

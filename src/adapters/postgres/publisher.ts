@@ -79,6 +79,7 @@ select json_build_object(
     select json_build_object(
         'isActive', active,
         'isLost', coalesce(to_jsonb(slot) ->> 'wal_status' = 'lost', false),
+        'confirmedBytes', pg_wal_lsn_diff(confirmed_flush_lsn, '0/0'),
         'lagBytes', greatest(pg_wal_lsn_diff(pg_current_wal_lsn(), confirmed_flush_lsn), 0)::float8)
       from pg_replication_slots slot where slot_name = ${quoteSqlLiteral(slot)}))`;
 }

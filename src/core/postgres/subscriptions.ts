@@ -66,6 +66,8 @@ export interface ObservedPublisher {
     /** Whether the publisher has removed WAL that the slot still needed. */
     readonly isLost: boolean;
     readonly lagBytes: number;
+    /** The WAL position that the subscriber has confirmed. */
+    readonly confirmedBytes?: number;
   } | null;
 }
 
@@ -156,6 +158,36 @@ export function planSubscriptionChange(
   const create = `create subscription ${quoteSqlIdentifier(desired.name)} connection ${quoteSqlLiteral(desired.connection).trim()} publication ${formatPublications(desired)} with (${options.join(', ')})`;
   return { statements: [create], problem: null };
 }
+
+/**
+ * The publisher decodes each change with the publications as they were at its time. A subscription
+ * that is behind would therefore skip changes, or fail, with a newer publication. Returns the position
+ * that it must first confirm, or null if there is nothing to wait for.
+ */
+export function findSwitchPosition(
+  desired: DesiredSubscription,
+  observed: ObservedSubscription,
+  { slot, publications }: ObservedPublisher,
+): number | null {
+  const isAdding = desired.publications.some((name) => !observed.publications.includes(name));
+  const isPossible = hasSameElements(desired.publications, publications);
+  if (!isAdding || !isPossible || slot === null || slot.isLost) return null;
+  return (slot.confirmedBytes ?? 0) + slot.lagBytes;
+}
+
+/** Without its publications, a subscription can never catch up. The gap is reported afterwards. */
+export const maySwitchPublications = (
+  observed: ObservedSubscription,
+  { slot, publications }: ObservedPublisher,
+  position: number,
+): boolean =>
+  !hasSameElements(observed.publications, publications) || (slot?.confirmedBytes ?? 0) >= position;
+
+export const describePostponedSwitch = (
+  desired: DesiredSubscription,
+  cause: string | null,
+): string =>
+  `the subscription keeps its publications until it has caught up, because newer ones could skip changes${cause === null ? '' : ` (${cause})`}. To accept that risk, run: ALTER SUBSCRIPTION ${quoteSqlIdentifier(desired.name)} SET PUBLICATION ${formatPublications(desired)} WITH (refresh = false)`;
 
 /** Returns why the initial copy cannot start, or null if it can. */
 function tablesProblem(
