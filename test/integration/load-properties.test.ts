@@ -194,6 +194,28 @@ describe('a loaded database', function () {
     }
   });
 
+  it('keeps its rows whatever a dump without a schema selects', async () => {
+    const database = 'selected';
+    for (const server of [loader.source, loader.target]) {
+      await server.sql(`create database ${database}`);
+      await server.sql(
+        `create table kept as select 1 as n; create view seen as table kept; create sequence counter;
+         create table parted (n int) partition by list (n); create table part partition of parted default`,
+        database,
+      );
+    }
+    await loader.source.sql('insert into parted values (1); select lo_create(7)', database);
+    for (const selection of ['-t parted', '-t part', '-t seen', '-t counter', '-b -N public']) {
+      for (const format of ['custom', 'plain']) {
+        const command = `pg_dump --data-only --format=${format} ${selection} ${database}`;
+        const result = await loader.load(loader.dump(command), { database });
+        expect(await sql('table kept', database).catch(String), `${command}: ${result}`).to.equal(
+          '1',
+        );
+      }
+    }
+  });
+
   it("refreshes a materialized view under its owner's policies", async () => {
     await loader.source.sql('create database secured');
     for (const server of [loader.source, loader.target]) await server.sql('create role tenant');

@@ -19,7 +19,7 @@ import { quoteSqlIdentifier } from '../../core/postgres/declared';
 import { readArchiveContents, type ArchiveContents, type ArchiveInput } from './archive-contents';
 import { limit, type Bytes } from './streams';
 import { addDumpedRows } from './dumped-rows';
-import { copyForData, noteSortOrder, type LoadFileOptions } from './target';
+import { assertKeepsTables, copyForData, noteSortOrder, type LoadFileOptions } from './target';
 
 /** A manager needs free space for Swarm's Raft log. */
 const MANAGER_RESERVE_BYTES = 1024 ** 3;
@@ -63,6 +63,7 @@ export async function loadArchive(
   }
   const restore = (): Promise<void> => staging.restore(staged, script, listAndArchive());
   await (isDataOnly ? addDumpedRows(staged, options, restore) : restore());
+  if (!isDataOnly) await assertKeepsTables(staged, staging, options);
   await staging.copyProperties(staged, database);
   if (!isDataOnly) await applyStatements(contents, staged, staging, options);
   const outdated = await staging.listOutdatedColumns(staged, database, contents.sourceMajorVersion);

@@ -11,6 +11,7 @@ import { type DumpInput } from './input';
 import { loadArchive } from './load-archive';
 import { peek, type Bytes } from './streams';
 import {
+  assertKeepsTables,
   copyForData,
   noteSortOrder,
   noteUnreadableTables,
@@ -64,6 +65,7 @@ async function loadScript(
   for (const text of notes) note(text);
   const targets = await chooseTargets(databases, initial, staging, options);
   if (targets.has(initial)) {
+    if (!hasOnlyData) await assertKeepsTables(initial, staging, options);
     if (staging.findExisting(database) === undefined) await adoptTableOwner(initial, options);
     else await staging.copyProperties(initial, database);
   }

@@ -6,7 +6,7 @@ import {
   type Staging,
   type StagingOptions,
 } from '../../adapters/postgres/load/staging';
-import { UNREADABLE_TABLES_SQL } from '../../core/dump-file/sql';
+import { CONTENTS_SUMMARY_SQL, UNREADABLE_TABLES_SQL } from '../../core/dump-file/sql';
 import { type SourceDatabase } from '../../core/import/source';
 import { quoteSqlIdentifier } from '../../core/postgres/declared';
 
@@ -40,6 +40,24 @@ export async function copyForData(
     `The file has only data, which is added to a copy of database ${database}. It refuses connections until the load ends.`,
   );
   return await staging.copy(existing);
+}
+
+/**
+ * A dump that selected no table, or only large objects, looks like that of an empty database. The
+ * result of the load is therefore checked instead of the file.
+ */
+export async function assertKeepsTables(
+  staged: string,
+  staging: Staging,
+  { runner, database }: LoadFileOptions,
+): Promise<void> {
+  const hasTables = async (name: string): Promise<boolean> =>
+    (await queryRows<{ tables: number }>(runner, name, CONTENTS_SUMMARY_SQL))[0]?.tables !== 0;
+  if (staging.findExisting(database)?.canConnect !== true || (await hasTables(staged))) return;
+  if ((await staging.isEmpty(database)) || !(await hasTables(database))) return;
+  throw createLoadError(
+    `it has no tables, so it would remove all tables of database ${database}; check the options of pg_dump, or choose a new database with --database`,
+  );
 }
 
 const describeLocale = ({ provider, locale, collate, encoding }: SourceDatabase): string =>
