@@ -392,6 +392,19 @@ describe("an import's rules", () => {
     expect([phase, notes.at(-1)]).to.match(/^done,The source could not be cleaned up/);
   });
 
+  it('keep the order to finish until the primary has admitted clients and tried the source', () => {
+    const late = withTask(afterRecord(afterRecord(drained)), { since: '2020-01-01T00:00:00Z' });
+    const situations = [late, answer(late, { state: 'working' })].flatMap((each) => [
+      each,
+      withReport(each, 'pg1', { isClosedToClients: true }),
+    ]);
+    const failing = withReport(answer(late, { state: 'failed' }), 'pg1', {
+      isClosedToClients: true,
+    });
+    for (const each of [failing, ...situations])
+      expect(decide(each).rule).not.to.equal('import-end');
+  });
+
   it('do not let an older server create an empty database instead', () => {
     let situation = empty({ bootstrap });
     while (decide(situation).rule !== 'initialise') situation = round(situation).situation;

@@ -182,12 +182,16 @@ function findCutoverStart(view: ClusterView): Transition | null {
 
 function findCleanupResult(view: ClusterView): Transition | null {
   const task = view.state.import;
-  const isComplete = findCurrentImportReport(view)?.state === 'complete';
+  const state = findCurrentImportReport(view)?.state;
+  const isComplete = state === 'complete';
   if (task?.phase === 'cancelling' && isComplete) {
     return moveTo(view, task, 'cancelled', 'the import was cancelled and removed from the source');
   }
   if (task?.phase !== 'opened') return null;
   if (isComplete) return moveTo(view, task, 'done', 'the import is complete');
+  // Without the order, the primary would admit clients before it has checked that the source is
+  // closed, removed the subscriptions and restored forced row-level security.
+  if (state !== 'failed' || isOpeningAfterImport(view)) return null;
   return Date.parse(view.situation.now) - Date.parse(task.since) > CLEANUP_TIMEOUT_MS
     ? moveTo(view, { ...task, notes: [...task.notes, CLEANUP_NOTE] }, 'done', CLEANUP_NOTE)
     : null;
