@@ -23,6 +23,23 @@ select relowner::regrole::text as owner, current_setting('server_encoding') as e
           from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped and attgenerated = '') as columns
   from pg_class c where oid = $1::regclass`;
 
+/**
+ * Old rows may violate a NOT VALID constraint. An inherited one cannot be dropped, so the table is
+ * marked as having no checks instead. No other transaction sees these changes.
+ */
+const UNVALIDATED_CHECKS_SQL = `
+select format('update pg_class set relchecks = 0 where oid = %s;', oid) as before,
+       format('update pg_class set relchecks = %s where oid = %s;', relchecks, oid) as after
+  from pg_class where oid = $1::regclass
+   and oid in (select conrelid from pg_constraint where contype = 'c' and not convalidated)
+union all
+select format('alter domain %s drop constraint %I;', contypid::regtype, conname),
+       format('alter domain %1$s add constraint %2$I %3$s; comment on constraint %2$I on domain %1$s is %4$L;',
+         contypid::regtype, conname, pg_get_constraintdef(oid), obj_description(oid, 'pg_constraint'))
+  from pg_constraint where contypid <> 0 and not convalidated`;
+
+type Suspension = Readonly<Record<'before' | 'after', string>>;
+
 /** Only a guess: it misses deletions, and misjudges subtransactions and rows of other epochs. */
 const buildNewRowsSql = (name: string, columns: string, snapshot: string): string =>
   `(select ${columns} from only ${name}
@@ -42,6 +59,7 @@ export async function copyTable(
   since?: string,
 ): Promise<string | null> {
   const table = await target.one<TargetTable>(TARGET_TABLE_SQL, [name]);
+  const checks = await target.query<Suspension>(UNVALIDATED_CHECKS_SQL, [name]);
   const names = table.columns.map((column) => column.name).join(', ');
   // Without a conversion, even invalid text in a SQL_ASCII database is copied.
   const options = `(encoding ${quoteSqlLiteral(table.encoding)})`;
@@ -64,7 +82,7 @@ export async function copyTable(
   );
   await Promise.all([
     source.query('commit'),
-    target.query(buildInsertSql(name, table, since === undefined)),
+    target.query(buildInsertSql(name, table, checks, since === undefined)),
   ]);
   return table.rejectsDuplicates ? null : snapshot;
 }
@@ -76,6 +94,7 @@ export async function copyTable(
 function buildInsertSql(
   name: string,
   { owner, columns, isReferenced, forcesRowSecurity }: TargetTable,
+  checks: readonly Suspension[],
   replacesRows: boolean,
 ): string {
   const list = columns.length === 0 ? '' : `(${columns.map((column) => column.name).join(', ')})`;
@@ -89,11 +108,13 @@ function buildInsertSql(
   const clear = `${isReferenced ? 'delete from' : 'truncate'} only ${name};`;
   return `${force('no')}
     ${replacesRows ? clear : ''}
+    ${checks.map(({ before }) => before).join('')}
     grant select on pg_temp.late to ${owner};
     create function pg_temp.fill() returns void language plpgsql security definer
       set search_path = public set xmloption = content as ${quoteSqlLiteral(body)};
     alter function pg_temp.fill() owner to ${owner};
     select pg_temp.fill();
-    set search_path = pg_catalog; close all; ${force('')}
+    set search_path = pg_catalog; close all;
+    ${checks.map(({ after }) => after).join('')} ${force('')}
     commit; discard temp`;
 }
