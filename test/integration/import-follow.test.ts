@@ -270,6 +270,44 @@ describe('a followed import', function () {
     expect(await cutOver()).to.include({ state: 'drained' });
   });
 
+  it('refuses a source that would count it as a synchronous standby', async () => {
+    await source.sql("alter system set synchronous_standby_names = 'ANY 1 (*)'");
+    await source.sql('select pg_reload_conf()');
+    const result = await server.copy(source.uri('shop'), { follow: true });
+    expect(result).to.include('replace * in synchronous_standby_names');
+  });
+
+  it('says how to keep the copy if the source has lost its data', async () => {
+    expect(await server.copy(source.uri('shop'), { follow: true })).to.equal('copied');
+    await source.sql('drop database shop with (force)');
+    await source.sql('create database shop owner shop');
+    for (const { message } of [
+      await server.order({ kind: 'follow' }, ['failed']),
+      await cutOver(),
+    ]) {
+      expect(message).to.match(/If the source has lost data, .* --accept-data-loss/);
+    }
+  });
+
+  it('applies a TRUNCATE of a referenced table, and enforces the key after a forced cutover', async () => {
+    await source.sql(
+      `set role shop; create table line (id bigint primary key references orders) partition by range (id);
+       create table part partition of line default`,
+      'shop',
+    );
+    await copyAndFollow();
+    await source.sql(
+      'truncate orders, line; insert into orders values (7); insert into line values (7)',
+      'shop',
+    );
+    await eventually(async () => expect(await server.sql('table line')).to.equal('7'));
+    await source.stop();
+    await server.order({ kind: 'cutover', id: 'forced', timeoutMs: 30_000, isForced: true }, [
+      'drained',
+    ]);
+    expect(await server.sql('delete from orders').catch(String)).to.include('violates foreign key');
+  });
+
   it('cuts over tables whose owner can only insert', async () => {
     await source.sql(
       `set role shop; create table ledger (id int primary key); create table journal (n int);

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
+import { eventually } from '../support/eventually';
 import fc from '../support/properties';
 import { until } from './support/bare-server';
 import { ImportSource } from './support/import-source';
@@ -105,6 +106,56 @@ const scenario = fc.record({
   whileFollowing: statements([...WRITES, ...MAINTENANCE]),
 });
 
+/** Each is added to a table that already has rows. */
+const CONSTRAINTS = [
+  'alter table @ add c int default 1 references root',
+  'alter table @ add c int default 0; alter table @ alter c set default 1, add check (c > 0) not valid',
+  `create domain @_code as int; alter table @ add c @_code default 0; alter table @ alter c set default 1;
+   alter domain @_code add check (value > 0) not valid`,
+];
+const FIXED_TABLES = `create table root (id int primary key, cents int); insert into root values (1, 1);
+  create table gate (n int); create table progress (n int primary key)`;
+const PASSWORD = "password 'first'";
+const terminate = (type: string): string =>
+  `select pg_terminate_backend(pid) from pg_stat_activity where usename = 'mover' and backend_type = '${type}'`;
+/** An event may make a cutover fail, but only until it is undone. */
+const EVENTS: readonly (readonly [event: string, undo?: string])[] = [
+  ['truncate root cascade; insert into root values (1, 1)'],
+  ['alter table root alter cents type int using cents * 100'],
+  ['vacuum full @'],
+  ["select setval('@_id_seq', nextval('@_id_seq') + 100, false)"],
+  ['create table later as select 1', 'drop table later'],
+  ['create index later on @ (id)', 'drop index later'],
+  ['alter table @ rename a to renamed', 'alter table @ rename renamed to a'],
+  ['alter role mover nologin', 'alter role mover login'],
+  ["alter role mover password 'rotated'", `alter role mover ${PASSWORD}`],
+  [terminate('client backend')],
+  [terminate('walsender')],
+];
+const TIMED_EVENTS = EVENTS.flatMap(([event, undo = '']) =>
+  [false, true].map((isAfterComparison) => ({ event, undo, isAfterComparison })),
+);
+const STATE = [
+  ...CONTENTS,
+  'table root',
+  `select relname, relhastriggers, relchecks from pg_class
+    where relnamespace = 'public'::regnamespace order by 1`,
+  `select conname, convalidated from pg_constraint
+    where connamespace = 'public'::regnamespace and contype <> 'n' order by 1, 2`,
+]
+  .map((query, index) => `select ${index}, q::text collate "C" from (${query}) q`)
+  .join(' union all ')
+  .concat(' order by 1, 2');
+const eventfulScenario = fc.record({
+  tables: fc.tuple(...NAMES.map(table)),
+  constraints: fc.tuple(
+    ...NAMES.map((name) =>
+      fc.constantFrom(...CONSTRAINTS).map((text) => text.replaceAll('@', name)),
+    ),
+  ),
+  events: fc.shuffledSubarray(TIMED_EVENTS, { minLength: TIMED_EVENTS.length }),
+});
+
 /** Runs the `single` statements first, and removes them. Returns the error that ended the writes. */
 async function writeUntilClosed(
   source: ImportSource,
@@ -172,4 +223,69 @@ describe('a followed import of a random schema', function () {
       }
     });
   }
+
+  let attempts = 0;
+  const follow = async (): Promise<void> => {
+    const order = { kind: 'follow', reopensAfter: `c${attempts}` } as const;
+    await server.order(order, ['following', 'failed']);
+    await eventually(
+      async () => await source.sql(`insert into progress values (${attempts})`, 'shop'),
+    );
+    await eventually(async () => {
+      const { message } = await server.order(order, ['following', 'failed', 'working']);
+      expect(await server.sql('select max(n) from progress'), message).to.equal(`${attempts}`);
+    });
+  };
+  const cutOver = async () =>
+    await server.order({ kind: 'cutover', id: `c${(attempts += 1)}`, timeoutMs: 10_000 }, [
+      'drained',
+      'failed',
+    ]);
+
+  /** A cutover reads the table `gate`, which has no key, after it has compared the followed tables. */
+  async function cutOverAround(event: string): ReturnType<typeof cutOver> {
+    const locks = "from pg_locks where relation = 'gate'::regclass";
+    const awaitLock = async (condition: string): Promise<unknown> =>
+      await eventually(async () =>
+        expect(await server.sql(`select 1 ${locks} and ${condition}`)).to.equal('1'),
+      );
+    const holder = server.sql('begin; lock gate; select pg_sleep(200)').catch(String);
+    await awaitLock('granted');
+    const result = cutOver();
+    await awaitLock('not granted');
+    await source.sql(event, 'shop');
+    await server.sql(`select pg_cancel_backend(pid) ${locks} and granted`);
+    await holder;
+    return await result;
+  }
+
+  it('equals the source after every successful cutover, despite migrations and login faults', async function () {
+    this.timeout(600_000);
+    const { tables, constraints, events } = fc.sample(fc.noBias(eventfulScenario), 1)[0]!;
+    await source.sql(
+      `create role mover superuser login ${PASSWORD}; alter database shop set timezone = 'UTC'`,
+    );
+    await source.sql([TYPES, FIXED_TABLES, ...tables, ...constraints].join(';'), 'shop');
+    expect(await server.copy(source.uri('mover', 'first'), { follow: true })).to.equal('copied');
+    await follow();
+    for (const [index, { event, undo, isAfterComparison }] of events.entries()) {
+      const onTable = (text: string): string => text.replaceAll('@', NAMES[index % NAMES.length]!);
+      const label = `${onTable(event)}, ${isAfterComparison ? 'after' : 'before'} the comparison`;
+      await source.sql(NAMES.map((name) => INSERT.replace('@', name)).join(';'), 'shop');
+      if (!isAfterComparison) await source.sql(onTable(event), 'shop');
+      let report = await (isAfterComparison ? cutOverAround(onTable(event)) : cutOver());
+      const hasFailed = report.state === 'failed';
+      if (hasFailed) {
+        await source.sql(onTable(undo), 'shop');
+        await follow();
+        report = await cutOver();
+      }
+      expect(report.state, `${label}: ${report.message}`).to.equal('drained');
+      const copied = await server.sql(STATE);
+      await source.sql('alter database shop allow_connections true');
+      expect(copied, label).to.equal(await source.sql(STATE, 'shop'));
+      if (!hasFailed) await source.sql(onTable(undo), 'shop');
+      await follow();
+    }
+  });
 });

@@ -96,6 +96,10 @@ export function findFollowObstacles(
       'following requires wal_level = logical on the source, which takes a restart',
     ),
     ...when(
+      server.synchronousStandbyNames.includes('*'),
+      "the source would count the import as a synchronous standby, so a failover of the source could lose commits; replace * in synchronous_standby_names with the standbys' names",
+    ),
+    ...when(
       server.freeSlots < count,
       `following requires ${count} free replication slots on the source; raise max_replication_slots`,
     ),

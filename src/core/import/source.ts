@@ -8,6 +8,7 @@ export interface SourceServer {
   readonly usesMusl: boolean;
   readonly isStandby: boolean;
   readonly walLevel: string;
+  readonly synchronousStandbyNames: string;
   readonly freeSlots: number;
   readonly user: string;
   readonly canReadPasswords: boolean;

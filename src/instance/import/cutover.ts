@@ -5,6 +5,8 @@
 import { awaitWithTimeout } from '../../adapters/timeout';
 import {
   chooseRowHash,
+  computeTableChecksum,
+  haveSameRows,
   listChanges,
   matchFloatFormat,
   readExtensionFingerprint,
@@ -19,12 +21,14 @@ import { type SessionFactory, type SqlSession } from '../../adapters/postgres/im
 import {
   buildRefreshSql,
   DATABASES_SQL,
+  FILE_NUMBERS_SQL,
   MATERIALIZED_VIEWS_SQL,
   PUBLISHED_TABLES_SQL,
   SEQUENCES_SQL,
   TABLES_SQL,
 } from '../../adapters/postgres/import/sql';
 import { waitForStandbys } from '../../adapters/postgres/import/standbys';
+import { restoreReferenceChecks } from '../../adapters/postgres/import/suspended-options';
 import { buildScramVerifier } from '../../adapters/postgres/scram';
 import { OperatingError } from '../../core/errors';
 import { NO_EXCLUSIONS } from '../../core/import/exclusions';
@@ -56,13 +60,20 @@ interface ConnectedDatabase extends CopiedDatabase {
   readonly getRecentError: () => string | null;
 }
 
-export type PreparedDatabase = ConnectedDatabase & LateCopy;
+export interface PreparedDatabase extends ConnectedDatabase, LateCopy {
+  /** The followed tables that had the same rows on both sides. */
+  readonly matching: readonly ComparedTable[];
+  /** Each table's file on the source before the comparison. */
+  readonly fileNumbers: ReadonlyMap<string, string>;
+}
 
 const SEQUENCES_PER_QUERY = 500;
-export const DIFFERENCE_HINT =
-  'If you cannot undo the difference, cancel the import, delete the cluster with its volumes, and import again';
-export const RESTART_HINT =
-  'Cancel the import, delete the cluster with its volumes, and import again';
+/** A source that has returned empty, or from an old backup, also lacks its slots and its tables. */
+const LOST_SOURCE_HINT =
+  'If the source has lost data, this cluster may have the only copy: stop the source, and cut over with --accept-data-loss';
+const IMPORT_AGAIN = 'cancel the import, delete the cluster with its volumes, and import again';
+export const DIFFERENCE_HINT = `${LOST_SOURCE_HINT}. If the source is intact and you cannot undo the difference, ${IMPORT_AGAIN}`;
+export const RESTART_HINT = `${LOST_SOURCE_HINT}. If the source is intact, ${IMPORT_AGAIN}`;
 
 /** Verifies the copy, and copies whatever does not have to wait until the source is closed. */
 export async function prepareCutover(
@@ -110,6 +121,7 @@ async function verifyDatabase(
   const rows = await source.query<{ name: string }>(PUBLISHED_TABLES_SQL, [database.name]);
   const published = new Set(rows.map(({ name }) => name));
   const tables = all.filter(({ name }) => published.has(name));
+  const fileNumbers = await readFileNumbers(source);
   const differing: ComparedTable[] = [];
   for (const [index, table] of tables.entries()) {
     onProgress(`verifying database ${database.database}: table ${index + 1} of ${tables.length}`);
@@ -123,6 +135,8 @@ async function verifyDatabase(
     ...database,
     hash,
     differing,
+    matching: tables.filter((table) => !differing.includes(table)),
+    fileNumbers,
     snapshots: new Map(),
     unfollowed: all.filter(({ name }) => !published.has(name)),
   };
@@ -249,14 +263,45 @@ export async function assertCanCommit(target: SqlSession, timeoutMs: number): Pr
   });
 }
 
+async function readFileNumbers(source: SqlSession): Promise<ReadonlyMap<string, string>> {
+  const rows = await source.query<{ name: string; file: string }>(FILE_NUMBERS_SQL);
+  return new Map(rows.map(({ name, file }) => [name, file]));
+}
+
+/**
+ * `ALTER COLUMN … TYPE … USING` can change all rows without changing a definition, and is not
+ * replicated. A comparison therefore holds only while the table keeps its file.
+ */
+async function findRewrittenTables({
+  source,
+  target,
+  hash,
+  matching,
+  fileNumbers,
+}: PreparedDatabase): Promise<readonly ComparedTable[]> {
+  const current = await readFileNumbers(source);
+  const differing: ComparedTable[] = [];
+  for (const table of matching) {
+    if (current.get(table.name) === fileNumbers.get(table.name)) continue;
+    const [expected, actual] = await Promise.all([
+      computeTableChecksum(source, table, hash),
+      computeTableChecksum(target, table, hash),
+    ]);
+    if (!haveSameRows(expected, actual)) differing.push(table);
+  }
+  return differing;
+}
+
 async function drain(database: PreparedDatabase): Promise<void> {
   const { source, target, name } = database;
   assertUnchanged(database, await readFingerprint(source, database.excluded));
   assertUnchanged(database, await readExtensionFingerprint(source, database.excluded));
   await waitUntilApplied(database, Infinity);
-  await finishLateCopy(database);
+  await restoreReferenceChecks(target);
+  const differing = [...database.differing, ...(await findRewrittenTables(database))];
+  await finishLateCopy({ ...database, differing });
   // A view that was refreshed earlier may have been computed from the differing rows.
-  await refreshViews(database, database.differing.length > 0);
+  await refreshViews(database, differing.length > 0);
   const sequences = await source.query<{ name: string }>(SEQUENCES_SQL, [
     database.excluded ?? NO_EXCLUSIONS,
   ]);

@@ -17,7 +17,10 @@ import {
   readSubscription,
   type SlotState,
 } from '../../adapters/postgres/import/replication';
-import { restoreTableOptions } from '../../adapters/postgres/import/suspended-options';
+import {
+  restoreTableOptions,
+  suspendReferenceChecks,
+} from '../../adapters/postgres/import/suspended-options';
 import { type SqlSession } from '../../adapters/postgres/import/session';
 import { type ImportReport } from '../../core/import/types';
 import { RESTART_HINT, type SourceContext } from './cutover';
@@ -93,13 +96,20 @@ export async function checkFollowing(
       await target.query(`alter subscription ${name} set (synchronous_commit = ${setting})`);
     }
     if (!subscription.isEnabled) await target.query(`alter subscription ${name} enable`);
-    target.close();
     const error = context.getRecentError(name);
+    await unblockTruncate(target, error);
+    target.close();
     const isOutdated = isOpen && error?.includes('not currently accepting connections') === true;
     problem ??= describeInactiveSlot(database, slot, isOutdated ? null : error);
   }
   const lagBytes = Math.max(...slots.map((slot) => slot?.lagBytes ?? 0));
   return { ...(problem ?? { state: 'following', message: '' }), lagBytes, ...open };
+}
+
+/** Changes the catalog only of a copy that could not continue otherwise. */
+async function unblockTruncate(target: SqlSession, error: string | null): Promise<void> {
+  if (error?.includes('cannot truncate a table referenced') === true)
+    await suspendReferenceChecks(target);
 }
 
 function describeInactiveSlot(

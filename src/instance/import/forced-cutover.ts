@@ -4,6 +4,7 @@ import { DatabaseError } from 'pg';
 import { type SqlSession } from '../../adapters/postgres/import/session';
 import { buildRefreshSql, MATERIALIZED_VIEWS_SQL } from '../../adapters/postgres/import/sql';
 import { waitForStandbys } from '../../adapters/postgres/import/standbys';
+import { restoreReferenceChecks } from '../../adapters/postgres/import/suspended-options';
 import { GUARD_OWNER_FUNCTIONS_SQL } from '../../adapters/postgres/owner-functions';
 import { OperatingError } from '../../core/errors';
 import { listSome } from '../../core/import/obstacles';
@@ -68,6 +69,7 @@ export async function forceCutover(context: SourceContext): Promise<ForcedCutove
     const tables = await target.query<{ name: string }>(UNFOLLOWED_TABLES_SQL, [name]);
     const sequences = await advanceSequences(target);
     await refreshPopulatedViews(target);
+    await restoreReferenceChecks(target);
     await target.query(`set local synchronous_commit = on; update ${name}.marker set token = ''`);
     target.close();
     missing.push(

@@ -21,6 +21,7 @@ select current_setting('server_version_num')::int as "versionNumber",
        version() ~ 'musl' as "usesMusl",
        pg_is_in_recovery() as "isStandby",
        current_setting('wal_level') as "walLevel",
+       current_setting('synchronous_standby_names') as "synchronousStandbyNames",
        current_setting('max_replication_slots')::int
          - (select count(*) from pg_replication_slots where slot_name::text <> all ($1::text[])) as "freeSlots",
        session_user::text as "user",
@@ -216,6 +217,10 @@ select c.oid::regclass::text as name from pg_class c where relkind = 'S' and rel
 
 export const PUBLISHED_TABLES_SQL = `
 select format('%I.%I', schemaname, tablename) as name from pg_publication_tables where pubname = $1`;
+
+export const FILE_NUMBERS_SQL = `
+select format('%I.%I', nspname, relname) as name, relfilenode::text as file
+  from pg_class join pg_namespace n on n.oid = relnamespace where relkind = 'r'`;
 
 /** A view is refreshed as its owner, to whom policies may apply. */
 export const buildRefreshSql = (view: string): string =>

@@ -35,3 +35,21 @@ async function setModes(target: SqlSession, schema: string, mode: string): Promi
   );
   await target.query(statements.map(({ sql }) => sql).join('\n'));
 }
+
+/**
+ * A replicated TRUNCATE names only the subscribed tables, so it fails if an unfollowed or partitioned
+ * table references one of them. PostgreSQL skips that check for a table that is marked as having no
+ * triggers. Dropping the foreign keys instead would make the cutover validate them again.
+ */
+export async function suspendReferenceChecks(target: SqlSession): Promise<void> {
+  await target.query(`update pg_class set relhastriggers = false
+    where relhastriggers and oid in (select srrelid from pg_subscription_rel) and oid in (
+      select confrelid from pg_constraint where conrelid not in (select srrelid from pg_subscription_rel))`);
+}
+
+/** Must precede the cutover's last commit, so that no data that can be opened lacks its triggers. */
+export async function restoreReferenceChecks(target: SqlSession): Promise<void> {
+  await target.query(
+    'update pg_class set relhastriggers = true where not relhastriggers and oid in (select tgrelid from pg_trigger)',
+  );
+}
