@@ -401,8 +401,9 @@ describe("an import's rules", () => {
     const failing = withReport(answer(late, { state: 'failed' }), 'pg1', {
       isClosedToClients: true,
     });
-    for (const each of [failing, ...situations])
+    for (const each of [failing, ...situations]) {
       expect(decide(each).rule).not.to.equal('import-end');
+    }
   });
 
   it('do not let an older server create an empty database instead', () => {

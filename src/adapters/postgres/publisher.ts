@@ -3,12 +3,21 @@
  * subscription does, with the same host name resolution and the same protection against disclosing
  * the password to a spoofed server.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { OperatingError } from '../../core/errors';
 import { quoteSqlLiteral } from '../../core/postgres/declared';
-import { type ObservedPublisher } from '../../core/postgres/subscriptions';
+import {
+  findSwitchPosition,
+  maySwitchPublications,
+  type DesiredSubscription,
+  type ObservedPublisher,
+  type ObservedSubscription,
+} from '../../core/postgres/subscriptions';
 import { runProgram } from './programs';
 
 const TIMEOUT_MS = 30_000;
+const CATCH_UP_TIMEOUT_MS = 5000;
+const CATCH_UP_POLL_MS = 250;
 /** Compiling the query could take longer than running it. This prints nothing, and works without the setting. */
 const DISABLE_JIT =
   "select name from pg_settings where case name when 'jit' then set_config(name, 'off', false) is null end";
@@ -36,6 +45,28 @@ export async function queryPublisher(
     if (!signal.aborted) throw error;
     const message = `the query to the publisher timed out after ${TIMEOUT_MS / 1000} s`;
     throw new OperatingError('transient', 'PublisherSilent', message);
+  }
+}
+
+/** Returns the state of the current publications if they must be kept for now, and otherwise null. */
+export async function awaitPublicationSwitch(
+  binDirectory: string,
+  wanted: DesiredSubscription,
+  observed: ObservedSubscription | undefined,
+  publisher: ObservedPublisher,
+): Promise<ObservedPublisher | null> {
+  if (observed === undefined) return null;
+  const position = findSwitchPosition(wanted, observed, publisher);
+  if (position === null) return null;
+  const untilMs = performance.now() + CATCH_UP_TIMEOUT_MS;
+  for (;;) {
+    const current = await queryPublisher(
+      { ...wanted, publications: observed.publications },
+      binDirectory,
+    );
+    if (maySwitchPublications(observed, current, position)) return null;
+    if (performance.now() >= untilMs) return current;
+    await sleep(CATCH_UP_POLL_MS);
   }
 }
 

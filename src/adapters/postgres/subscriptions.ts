@@ -1,14 +1,11 @@
 /** Reconciles the spec's subscriptions on the primary and reports whether they are replicating. */
 import { createHash } from 'node:crypto';
 import { rm } from 'node:fs/promises';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage } from '../../core/errors';
 import {
   buildDropSubscriptionStatements,
   describePostponedSwitch,
   describeUnmanagedSubscription,
-  findSwitchPosition,
-  maySwitchPublications,
   renderPublisherConninfo,
   detectSubscriptionStall,
   planSubscriptionChange,
@@ -34,7 +31,7 @@ import {
   type LocalPostgresAddress,
 } from './local-connection';
 import { findPublicationGaps } from './publication-gaps';
-import { queryPublisher } from './publisher';
+import { awaitPublicationSwitch, queryPublisher } from './publisher';
 
 /** PostgreSQL 19 renamed `sync_error_count`. */
 const SUBSCRIPTIONS = `
@@ -91,9 +88,6 @@ select
  * client-side query timeout.
  */
 const STATEMENT_TIMEOUT = "set statement_timeout = '50s'";
-
-const CATCH_UP_TIMEOUT_MS = 5000;
-const CATCH_UP_POLL_MS = 250;
 
 export interface SubscriberContext {
   readonly address: LocalPostgresAddress;
@@ -296,7 +290,7 @@ async function reconcileSubscription(
   }
   try {
     const publisher = await queryPublisher(wanted, context.binDirectory);
-    const kept = await awaitPublicationSwitch(context, wanted, observed, publisher);
+    const kept = await awaitPublicationSwitch(context.binDirectory, wanted, observed, publisher);
     const { publications } = kept ?? wanted;
     const result = await applySubscriptionChange(
       context,
@@ -318,28 +312,6 @@ async function reconcileSubscription(
     // For an existing subscription, treat the error as possibly transient, because the publisher
     // may be only briefly unavailable.
     return { problem: errorMessage(error), mayBeTransient: observed !== undefined };
-  }
-}
-
-/** Returns the state of the current publications if they must be kept for now, and otherwise null. */
-async function awaitPublicationSwitch(
-  { binDirectory }: SubscriberContext,
-  wanted: DesiredSubscription,
-  observed: ObservedSubscription | undefined,
-  publisher: ObservedPublisher,
-): Promise<ObservedPublisher | null> {
-  if (observed === undefined) return null;
-  const position = findSwitchPosition(wanted, observed, publisher);
-  if (position === null) return null;
-  const untilMs = performance.now() + CATCH_UP_TIMEOUT_MS;
-  for (;;) {
-    const current = await queryPublisher(
-      { ...wanted, publications: observed.publications },
-      binDirectory,
-    );
-    if (maySwitchPublications(observed, current, position)) return null;
-    if (performance.now() >= untilMs) return current;
-    await sleep(CATCH_UP_POLL_MS);
   }
 }
 

@@ -63,7 +63,7 @@ export async function loadArchive(
   }
   const restore = (): Promise<void> => staging.restore(staged, script, listAndArchive());
   await (isDataOnly ? addDumpedRows(staged, options, restore) : restore());
-  if (!isDataOnly) await assertKeepsTables(staged, staging, options);
+  await assertKeepsTables(staged, staging, options);
   await staging.copyProperties(staged, database);
   if (!isDataOnly) await applyStatements(contents, staged, staging, options);
   const outdated = await staging.listOutdatedColumns(staged, database, contents.sourceMajorVersion);

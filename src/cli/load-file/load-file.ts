@@ -65,7 +65,7 @@ async function loadScript(
   for (const text of notes) note(text);
   const targets = await chooseTargets(databases, initial, staging, options);
   if (targets.has(initial)) {
-    if (!hasOnlyData) await assertKeepsTables(initial, staging, options);
+    await assertKeepsTables(initial, staging, options);
     if (staging.findExisting(database) === undefined) await adoptTableOwner(initial, options);
     else await staging.copyProperties(initial, database);
   }

@@ -53,7 +53,9 @@ export async function assertKeepsTables(
 ): Promise<void> {
   const hasTables = async (name: string): Promise<boolean> =>
     (await queryRows<{ tables: number }>(runner, name, CONTENTS_SUMMARY_SQL))[0]?.tables !== 0;
-  if (staging.findExisting(database)?.canConnect !== true || (await hasTables(staged))) return;
+  if (await hasTables(staged)) return;
+  const databases = await queryRows<SourceDatabase>(runner, ADMIN_DATABASE, DATABASES_SQL);
+  if (!databases.some(({ name, canConnect }) => name === database && canConnect)) return;
   if ((await staging.isEmpty(database)) || !(await hasTables(database))) return;
   throw createLoadError(
     `it has no tables, so it would remove all tables of database ${database}; check the options of pg_dump, or choose a new database with --database`,

@@ -108,8 +108,9 @@ export async function checkFollowing(
 
 /** Changes the catalog only of a copy that could not continue otherwise. */
 async function unblockTruncate(target: SqlSession, error: string | null): Promise<void> {
-  if (error?.includes('cannot truncate a table referenced') === true)
+  if (error?.includes('cannot truncate a table referenced') === true) {
     await suspendReferenceChecks(target);
+  }
 }
 
 function describeInactiveSlot(
