@@ -276,6 +276,8 @@ describe('loading a file', function () {
     await source.sql('drop database production');
     await target.sql('create database other');
     await target.sql('create table t (n int)', 'other');
+    expect(await load(empty, { database: 'other' })).to.include('it has no tables');
+    await target.sql('drop table t', 'other');
     expect(await load(empty, { database: 'other' })).to.equal('other');
     expect(await target.sql("select to_regclass('t') is null", 'other')).to.equal('t');
     await target.sql('drop database other');
