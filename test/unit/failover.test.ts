@@ -791,6 +791,28 @@ const CASES: readonly Case[] = [
     rule: 'volume-full',
   },
   {
+    name: "the primary's volume is full, and the declared primary cannot take over",
+    situation: withState(
+      withSpec(withRoom(withRoom(trio, 'pg1', 1024), 'pg3', 1024 ** 3), { primary: 'pg2' }),
+      {
+        refusal: {
+          generation: trio.record.generation + 1,
+          to: 'pg2',
+          attempts: 1,
+          at: trio.now,
+          because: 'it lagged',
+        },
+      },
+    ),
+    rule: 'switchover-begin',
+    because: /pg3 .* the data volume for pg1 is full/,
+  },
+  {
+    name: "the declared primary's volume is full",
+    situation: withSpec(withRoom(trio, 'pg2', 1024), { primary: 'pg2' }),
+    rule: 'volume-full',
+  },
+  {
     name: 'all data volumes are full',
     situation: THREE.reduce((now, server) => withRoom(now, server, 1024), trio),
     rule: 'volume-full',

@@ -55,10 +55,20 @@ function findSwitchoverRequest(view: ClusterView): Request | null {
       ? (findOtherOperation(view, 'switchover') ?? findUnfinishedEdit(view, target))
       : findOtherOperation(view, 'promote');
   if (obstacle === null) {
-    return { target, reason: desired.reason, obstacle: obstacleOf(view, target) };
+    return orEvacuation(view, {
+      target,
+      reason: desired.reason,
+      obstacle: obstacleOf(view, target),
+    });
   }
   const handover = handoverRequest(view) ?? portHandoverRequest(view);
   return handover ?? { target, reason: desired.reason, obstacle };
+}
+
+/** A primary that is about to become unavailable cannot wait for a blocked switchover. */
+function orEvacuation(view: ClusterView, request: Request): Request {
+  if (request.obstacle === null || findHandoverReason(view)?.isUrgent !== true) return request;
+  return handoverRequest(view) ?? request;
 }
 
 const pending = (because: string): SwitchoverBlocker => ({ reason: 'SwitchoverPending', because });
@@ -292,8 +302,19 @@ function findTargetObstacle(view: ClusterView, target: ServerView): SwitchoverBl
   const replaced = isContainerBeingReplaced(target, view)
     ? pending(`the container for ${target.name} is being replaced`)
     : null;
-  return findSwitchoverBlocker(view, target) ?? replaced ?? findCorruptionObstacle(view, target);
+  return (
+    findSwitchoverBlocker(view, target) ??
+    replaced ??
+    findCorruptionObstacle(view, target) ??
+    findSpaceObstacle(view, target)
+  );
 }
+
+/** The new primary would reject writes, and hand its role back at once. */
+const findSpaceObstacle = ({ state }: ClusterView, target: ServerView): SwitchoverBlocker | null =>
+  isDataVolumeFull(target) && state.request?.to !== target.name
+    ? { reason: 'TargetDiskFault', because: `the data volume for ${target.name} is full` }
+    : null;
 
 /** `pgswarm promote` asks for confirmation instead. */
 function findCorruptionObstacle(
