@@ -93,7 +93,7 @@ describe('a switchover that is aborted after the primary was stopped', () => {
     expect(decide(aborted).rule).not.to.equal('switchover-writes-resumed');
   });
 
-  it('ends the promotion request, unlike an abort before the primary was stopped', () => {
+  it('ends the promotion request, like an abort before the primary was stopped', () => {
     const request = {
       to: 'pg2',
       at: pair.now,
@@ -103,7 +103,7 @@ describe('a switchover that is aborted after the primary was stopped', () => {
     };
     const requestAfter = (situation: ClusterSnapshot): unknown =>
       afterRecord(aged(withState(situation, { request }), 301_000, 301_000)).state?.request;
-    expect([stopping, unfinished].map(requestAfter)).to.deep.equal([null, request]);
+    expect([stopping, unfinished].map(requestAfter)).to.deep.equal([null, null]);
   });
 
   it('reports the downtime once writes have resumed', () => {

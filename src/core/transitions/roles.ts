@@ -354,9 +354,9 @@ export function recordTimeline(state: ClusterState, timeline: number): ClusterSt
 }
 
 /**
- * Aborts a switchover before the new primary is recorded. The old primary keeps its role. An attempt
- * that interrupted writes also ends its promotion request, which would otherwise start a failover
- * the next time that the primary is briefly unreachable.
+ * Aborts a switchover before the new primary is recorded. The old primary keeps its role. The promotion
+ * request ends too, because its command may have stopped waiting. It would otherwise block later edits,
+ * and start a failover the next time that the primary is fenced or briefly unreachable.
  */
 export function abortSwitchover(
   state: ClusterState,
@@ -364,7 +364,7 @@ export function abortSwitchover(
   why: { readonly because: string; readonly at: string },
 ): ClusterState {
   const before = state.refusal?.generation === change.generation ? state.refusal.attempts : 0;
-  const isRequestOver = change.phase === 'stopping' && state.request?.to === change.to;
+  const isRequestOver = state.request?.to === change.to;
   return {
     ...state,
     change: null,
