@@ -1,7 +1,8 @@
 /** Handles user requests to replace a standby's data with a new copy from the primary. */
 import { PROTOCOL_0_2_0 } from '../protocol';
 import { isReplicatingAsConfigured } from '../servers/following';
-import { type ServerView, type ClusterView } from '../situation';
+import { isServerStuck } from '../servers/unresponsive';
+import { hasReportGracePeriodElapsed, type ServerView, type ClusterView } from '../situation';
 import { findOperationBlocker } from '../operations/active';
 
 export interface PendingReclone {
@@ -11,21 +12,39 @@ export interface PendingReclone {
   readonly server: ServerView | null;
 }
 
-/**
- * Returns the oldest pending reclone request. Reclones run one at a time so that the other standbys
- * stay available.
- */
-export function nextPendingReclone({ state, servers }: ClusterView): PendingReclone | null {
-  const [first] = Object.entries(state.reclones ?? {});
-  if (first === undefined) return null;
-  const [name, { id }] = first;
-  return { name, id, server: servers.find((each) => each.name === name) ?? null };
-}
+/** Lists the pending reclone requests, oldest first. */
+export const listPendingReclones = ({ state, servers }: ClusterView): readonly PendingReclone[] =>
+  Object.entries(state.reclones ?? {}).map(([name, { id }]) => ({
+    name,
+    id,
+    server: servers.find((each) => each.name === name) ?? null,
+  }));
 
 /** The ID of the reclone request that this standby should carry out now, or null. */
-export function activeRecloneId(view: ClusterView, { name }: ServerView): string | null {
-  const pending = nextPendingReclone(view);
-  return pending?.name === name && findRecloneBlocker(pending, view) === null ? pending.id : null;
+export function activeRecloneId(view: ClusterView, server: ServerView): string | null {
+  const queue = listPendingReclones(view);
+  const index = queue.findIndex(({ name }) => name === server.name);
+  const pending = queue[index];
+  if (pending === undefined || findRecloneBlocker(pending, view) !== null) return null;
+  return queue.slice(0, index).every((earlier) => mayOvertake(server, earlier, view))
+    ? pending.id
+    : null;
+}
+
+/**
+ * Reclones run one at a time, so that the other standbys stay available. A request that cannot continue
+ * therefore holds up only a running standby, and only if a user could cancel it.
+ */
+function mayOvertake(
+  { asStandby, report }: ServerView,
+  { name, server }: PendingReclone,
+  view: ClusterView,
+): boolean {
+  // A copy that has begun is not abandoned when the other server returns.
+  if (asStandby === null && report?.busy != null) return true;
+  const isStuck =
+    server?.report == null ? hasReportGracePeriodElapsed(view) : isServerStuck(server, view);
+  return isStuck && (asStandby === null || view.state.reclones?.[name]?.isRequired === true);
 }
 
 /** Why a requested reclone must wait; null if it can proceed. */

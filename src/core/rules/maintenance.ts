@@ -8,7 +8,7 @@ import { hasRestartedInSwitchover } from '../restarts/rollout';
 import { isReceivingWal } from '../replication/cascade';
 import { hasDelayedReplay } from '../replication/delayed';
 import {
-  nextPendingReclone,
+  listPendingReclones,
   findRecloneBlocker,
   describeRecloneOutcome,
   type PendingReclone,
@@ -182,9 +182,11 @@ export const maintenanceRules: readonly Rule[] = [
     section: 'maintenance',
     about: 'Clears a reclone request that has completed or no longer applies.',
     when: (view) => {
-      const pending = nextPendingReclone(view);
-      const why = pending === null ? null : describeRecloneOutcome(pending, view);
-      return pending === null || why === null ? null : { name: pending.name, why };
+      for (const pending of listPendingReclones(view)) {
+        const why = describeRecloneOutcome(pending, view);
+        if (why !== null) return { name: pending.name, why };
+      }
+      return null;
     },
     because: ({ why }) => why,
     steps: ({ name, why }, view) =>
@@ -197,7 +199,7 @@ export const maintenanceRules: readonly Rule[] = [
     id: 'reclone-waits',
     section: 'maintenance',
     about: "A standby is being recloned from the primary at a user's request.",
-    when: nextPendingReclone,
+    when: (view) => listPendingReclones(view)[0] ?? null,
     because: describeRecloneProgress,
     condition: { type: 'ServersReady', reason: 'RecloneUnderWay' },
   }),
