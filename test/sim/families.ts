@@ -2,6 +2,7 @@
 import { runEditSeed } from './edits/run';
 import { listAdministrationFaults } from './lasting/administration';
 import { runLastingSeed } from './lasting/run';
+import { runRequestSeed } from './requests';
 import { runSeed, type Outcome, type RunOptions } from './run';
 
 type Run = (seed: number, options: Pick<RunOptions, 'servers' | 'trace'>) => Promise<Outcome>;
@@ -10,6 +11,7 @@ export const FAMILIES = {
   faults: (seed, options) => runSeed(seed, { ...options, storage: 'some', managers: 'some' }),
   edits: (seed, { trace }) => runEditSeed(seed, trace),
   lasting: runLastingSeed,
+  requests: (seed, { trace }) => runRequestSeed(seed, trace),
   swarm: (seed, options) => runLastingSeed(seed, options, listAdministrationFaults(seed)),
 } as const satisfies Record<string, Run>;
 

@@ -14,11 +14,13 @@ async function main(): Promise<number> {
       trace: { type: 'boolean', default: false },
       lasting: { type: 'boolean', default: false },
       swarm: { type: 'boolean', default: false },
+      requests: { type: 'boolean', default: false },
       edits: { type: 'boolean', default: false },
     },
   });
   const servers = values.servers === undefined ? null : values.servers === '2' ? 2 : 3;
-  const family = (['edits', 'lasting', 'swarm'] as const).find((name) => values[name]) ?? 'faults';
+  const family =
+    (['edits', 'lasting', 'requests', 'swarm'] as const).find((name) => values[name]) ?? 'faults';
   const run: Run = async (seed, trace) => await FAMILIES[family](seed, { servers, trace });
   return values.replay === undefined
     ? await runMany(

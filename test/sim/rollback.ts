@@ -121,12 +121,24 @@ class Run {
     this.protect(kept.name);
     const end = this.endOf(kept.name);
     world.changeState((state) => resolveRollback({ ...view, state }, kept, 'simulation'));
+    if (random.fork('reclones').chance(0.5)) await this.#failFirstReclone();
     await this.until('L3', () => missing(world));
     const now = this.endOf(world.state!.primary!);
     if (!contains(now, end)) throw new Violated('L3: the kept data was lost');
     if (now.branch.timeline <= highest) {
       throw new Violated('L3: a discarded timeline is the latest');
     }
+  }
+
+  async #failFirstReclone(): Promise<void> {
+    const { world } = this;
+    const [first, second] = Object.keys(world.state?.reclones ?? {});
+    if (first === undefined || second === undefined) return;
+    const start = this.takeDown(first);
+    await this.until('L5', () =>
+      world.state?.reclones?.[second] === undefined ? null : `${second} waits for ${first}`,
+    );
+    start();
   }
 }
 

@@ -180,7 +180,8 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
     state.set({ restartedFor: requestId });
   },
   checkpoint: async (performer, { changeId }, signal) => {
-    await takes(performer, 20, 300, signal);
+    const { checkpointMs = 0 } = performer.model.temper;
+    await takes(performer, checkpointMs + 20, checkpointMs + 300, signal);
     if (performer.model.phase !== 'running') throw unreachable('CheckpointFailed');
     performer.state.set({ checkpointedFor: changeId });
   },

@@ -43,6 +43,8 @@ export interface Data {
 export interface ServerBehavior {
   /** The duration of a fast shutdown. */
   stopMs: number;
+  /** The additional duration of a requested checkpoint. */
+  checkpointMs?: number;
   /** PostgreSQL ignores SIGINT and SIGQUIT, and exits only on SIGKILL. */
   isStuck: boolean;
   recoveryMs: number;
