@@ -41,6 +41,8 @@ import { requireDataVolumeSpace } from './disk-space';
 
 const LOSS = 'loss.json';
 const UNFINISHED = 'unfinished';
+/** A user who examines the saved WAL may leave other files beside these folders. */
+const FOLDER_NAME = /-tl\d+-[0-9A-F]+-[0-9A-F]+$/;
 
 export interface SaveDivergedWalOptions {
   readonly volume: string;
@@ -89,7 +91,7 @@ export async function readLatestDivergence(volume: string): Promise<WalDivergenc
   const folder = divergedWalDirectory(volume);
   const names = await readdir(folder).catch(fallbackIfNotFound([]));
   const newest = names
-    .filter((name) => name !== UNFINISHED)
+    .filter((name) => FOLDER_NAME.test(name))
     .toSorted()
     .at(-1);
   const text = newest === undefined ? null : await readTextFileIfExists(join(folder, newest, LOSS));
