@@ -16,6 +16,7 @@ import {
   parseSynchronizedStandbySlots,
   parseUpstreamConfig,
   RECOVERY_CONFIG_FILE,
+  renderFallbackSettings,
   renderMainConfig,
   renderRecoveryConfig,
   type RecoveryConfigOptions,
@@ -140,8 +141,9 @@ export async function restoreFallbackSettings(directory: string): Promise<string
   const path = join(directory, SETTINGS_FILE);
   const current = await readTextFileIfExists(path);
   const kept = await readTextFileIfExists(join(directory, KEPT_SETTINGS_FILE));
-  if (kept === null || current === kept) return null;
-  await writeFileDurably(path, kept);
+  const fallback = kept === null ? null : renderFallbackSettings(kept, current ?? '');
+  if (fallback === null) return null;
+  await writeFileDurably(path, fallback);
   return current;
 }
 
