@@ -71,6 +71,7 @@ interface LocalStateValues {
    * lowered them.
    */
   readonly heldBack: readonly string[];
+  readonly lacksPrimaryLimits: boolean;
   /** The configuration that prevented PostgreSQL from starting, and the resulting error. */
   readonly refused: { readonly text: string; readonly problem: ServerProblem } | null;
   /**
@@ -213,6 +214,7 @@ export class LocalState {
       unreachableAddress: null,
       settingsApplied: null,
       heldBack: [],
+      lacksPrimaryLimits: false,
       refused: null,
       rolesEnsured: null,
       isPasswordChanged: null,
@@ -323,6 +325,7 @@ export class LocalState {
       postgres: report,
       upstream,
       isDetached: this.#values.isDetached,
+      lacksPrimaryLimits: this.#values.lacksPrimaryLimits,
       isPreparedForSwitchover: this.#values.isPreparedForSwitchover,
       hasSettings: this.#matchesAssignedSettings(this.#values.settingsApplied),
       hasRoles: this.#hasAssignedRoles(),

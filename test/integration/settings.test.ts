@@ -6,9 +6,11 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { detectPostgresMajorVersion } from '../../src/adapters/postgres/new-data-directory';
 import { slotName } from '../../src/core/names';
+import { HOT_STANDBY_LIMIT_NAMES } from '../../src/core/postgres/limits';
 import { compareLsn } from '../../src/core/postgres/lsn';
 import { type Report, type AssignedTask } from '../../src/core/protocol';
 import { parameterRequiresRestart } from '../../src/core/spec/parameter-changes';
+import { Random } from '../sim/kernel/random';
 import { eventually } from '../support/eventually';
 import { FakeLeader } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
@@ -240,5 +242,30 @@ describe('changing the settings of running servers', () => {
     expect(settings?.refused?.reason).to.equal('SettingsRolledBack');
     expect(await connections(pg2)).to.equal('60');
     expect(await pg2.sql('show huge_pages')).to.equal('try');
+  });
+
+  it('replays the limits that the primary had while the standby was stopped', async () => {
+    const random = new Random(Number(process.env['SEED'] ?? 1));
+    await pg1.sql('create table edits (n integer)');
+    await pg2.die();
+    for (let edit = 0; edit < 3; edit += 1) {
+      const name = random.pick(HOT_STANDBY_LIMIT_NAMES);
+      await restart('pg1', { ...SMALL, [name]: String(random.integer(20, 140)) });
+      await pg1.sql(`insert into edits values (${edit})`);
+    }
+    await restart('pg1', SMALL);
+    await pg2.start();
+    await untilReplayed();
+    expect(await pg2.sql('select count(*) from edits')).to.equal('3');
+  });
+
+  it('does not return to an earlier durability when rolling back the settings', async () => {
+    const names = ['synchronous_commit', 'fsync', 'full_page_writes'];
+    await restart('pg1', { ...SMALL, ...Object.fromEntries(names.map((name) => [name, 'off'])) });
+    tell(SMALL);
+    await leader.until('pg1', ({ settings }) => settings?.generation === generation);
+    const { settings } = await restart('pg1', { ...SMALL, huge_pages: 'on' });
+    expect(settings?.refused?.reason).to.equal('SettingsRolledBack');
+    for (const name of names) expect(await pg1.sql(`show ${name}`), name).to.equal('on');
   });
 });

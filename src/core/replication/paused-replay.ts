@@ -6,6 +6,9 @@ import { type PostgresReport } from '../protocol';
 
 export const REPLAY_PAUSED = 'replay is paused; to resume it, run: select pg_wal_replay_resume()';
 
+export const isReplayPaused = (postgres: PostgresReport): boolean =>
+  postgres.state === 'standby' && postgres.heldBy === REPLAY_PAUSED;
+
 export const isPausedBeforeTimeline = (
   postgres: PostgresReport | null | undefined,
   timeline: number,

@@ -38,6 +38,8 @@ export interface LocalServerState extends LeasePermissions {
   readonly mustDetach: boolean;
   /** The standby has stopped receiving WAL. Reset when PostgreSQL starts. */
   readonly isDetached: boolean;
+  /** Replay needs a limit, such as `max_connections`, above both the running and the declared value. */
+  readonly lacksPrimaryLimits?: boolean;
   /** The server is prepared for a switchover. */
   readonly isPreparedForSwitchover: boolean;
   /** The settings of the current assignment have been applied. */

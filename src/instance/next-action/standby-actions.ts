@@ -4,6 +4,7 @@
 import { getStreamingSource } from '../../core/postgres/settings';
 import { type AssignedTask } from '../../core/protocol';
 import { type Reason } from '../../core/reasons';
+import { isReplayPaused } from '../../core/replication/paused-replay';
 import { type Upstream } from '../../core/replication/types';
 import { isStreaming } from '../postgres/stream-failures';
 import {
@@ -82,6 +83,7 @@ function planForCurrentState(
         ...(facts.postgres.isWarm === true ? [] : planSqlActions(facts, task)),
         ...planReconfiguration(facts),
         ...planRestart(facts, task.restartFor),
+        ...planRestartForLimits(facts),
         ...planRejoinCleanup(facts, upstream),
       ];
     case 'starting':
@@ -107,6 +109,12 @@ const planSqlActions = (
   ...planSlotAdvance(facts),
   ...planSlotXminRelease(facts),
 ];
+
+/** The operator plans no restart in this case, because the standby already has the declared values. */
+const planRestartForLimits = (facts: LocalServerState): readonly InstanceAction[] =>
+  facts.lacksPrimaryLimits === true && isReplayPaused(facts.postgres) && !facts.mustDetach
+    ? [{ kind: 'stop' }]
+    : [];
 
 const planDetach = ({ isDetached }: LocalServerState): readonly InstanceAction[] =>
   isDetached ? [] : [{ kind: 'leave-upstream' }];

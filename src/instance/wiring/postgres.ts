@@ -158,7 +158,7 @@ export function createDatabaseWorkers(
   const directory = dataDirectory(environment.dataVolume);
   return [
     new DatabaseInspector({ state, postgres, address: machine, directory, binDirectory, log }),
-    new ParameterLimitsMonitor({ state, machine, directory, binDirectory }),
+    new ParameterLimitsMonitor({ state, postgres, machine, directory, binDirectory }),
     new DeclaredObjectsReconciler({ machine, secrets, secretsDirectory, state, postgres, log }),
     new LogicalReplicationReconciler({
       cluster,
