@@ -49,12 +49,23 @@ refuse_disk() {
   export PGSWARM_DATA_DIR=/unmounted/data PGSWARM_ARCHIVE_DIR=/unmounted/archive
 }
 
+# Moves the sockets and other runtime files off Docker's disk, so that PostgreSQL can be reconfigured
+# and restarted while that disk is full. A directory that the user has mounted there is kept.
+move_runtime_files_to_memory() {
+  local run=/run/pgswarm memory=/dev/shm/pgswarm-run
+  if [ -n "${PGSWARM_RUN_DIR:-}" ] || [ ! -w /run ] || mountpoint -q "$run"; then return; fi
+  install -d -m 0700 "$memory"
+  rm -rf "$run"
+  ln -s "$memory" "$run"
+}
+
 unset PGSWARM_VOLUME_PROBLEM
 
 if [ "${1:-}" = instance ]; then
   # Each file operation on a hung volume occupies one of Node's I/O threads. With the default of
   # four, a hung archive volume would also block the workers that use other volumes.
   export UV_THREADPOOL_SIZE=${UV_THREADPOOL_SIZE:-32}
+  move_runtime_files_to_memory
   # On shared storage, each server has its own directory.
   [ -z "${PGSWARM_SHARED_DIR:-}" ] || (umask 077 && mkdir -p "$data") 2> /dev/null || true
   if [ -n "${PGSWARM_DATA_DISK:-}" ] && ! is_on_mounted_disk "$data"; then

@@ -207,6 +207,14 @@ describe('infrastructure faults', function () {
     const VOLUME = `pgswarm.${CLUSTER}.pg2.data`;
   });
 
+  it("keeps a server's runtime files off Docker's disk, which can fill up", async () => {
+    await apply();
+    await deployment.ready(CLUSTER);
+    const type = ['stat', '-f', '-c', '%T', '/run/pgswarm/'];
+    expect(await deployment.inside(`pgswarm-${CLUSTER}-pg1`, type)).to.include('tmpfs');
+    await remove();
+  });
+
   it('recreates deleted services and secrets with the same passwords', async () => {
     const NOWHERE = 'node.labels.nowhere==true';
     const names = ['pg1', 'pg2'].map((server) => `pgswarm-${CLUSTER}-${server}`);
