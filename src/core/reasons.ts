@@ -79,6 +79,7 @@ type ConditionReason =
   | 'DiskMissing'
   | 'DiskStalled'
   | 'DockerConnectionLost'
+  | 'DockerDiskLow'
   | 'DockerError'
   | 'DockerForbidden'
   | 'DockerTimeout'

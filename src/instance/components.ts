@@ -23,6 +23,7 @@ export interface BackgroundComponents {
   readonly keys: ClusterKeys;
   readonly diskSpace: DiskSpaceMonitor;
   readonly diskHealth: DiskHealthMonitor;
+  readonly dockerDisk: InstanceComponent;
   readonly archive: Archive;
   readonly backups: BackupManager;
   readonly remote: OffSiteUploader;
@@ -82,6 +83,7 @@ export const createInstanceComponents = (
     { report: () => endpoints.report(), follow: () => endpoints.changed() },
     { report: () => ({ dataVolume: diskSpace.report() }) },
     components.diskHealth,
+    components.dockerDisk,
     components.importer,
     components.upgrades,
     ...components.probes,

@@ -22,6 +22,8 @@ export type ComponentReportFields = Pick<
   Report,
   | 'dataVolume'
   | 'dataDisk'
+  | 'dockerDisk'
+  | 'isOffSiteVolumeLocal'
   | 'archive'
   | 'remote'
   | 'offSiteDamage'

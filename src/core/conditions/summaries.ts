@@ -154,6 +154,7 @@ const HEADLINES: Readonly<Record<ConditionType, Headlines>> = {
     reasons: {
       DiskFailing: 'data disk is returning I/O errors',
       DiskStalled: 'data disk has stalled',
+      DockerDiskLow: "Docker's disk is low on space",
       FillingUp: 'data volume is filling up',
       RoomShort: 'data volume is almost full',
       RoomGone: 'data volume is full',

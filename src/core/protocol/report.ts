@@ -163,6 +163,10 @@ export interface Report {
   readonly endpoints?: readonly EndpointStatus[];
   /** Disk space on the data volume, reported even if PostgreSQL is stopped; null until measured. */
   readonly dataVolume: VolumeSpace | null;
+  /** Disk space in Docker's root directory. Absent if the data is on that disk, and before 0.5.0. */
+  readonly dockerDisk?: VolumeSpace;
+  /** Set if `archive.remote.volume` is known to be stored on this server's node. */
+  readonly isOffSiteVolumeLocal?: true;
   /** The health of the data disk. Absent if unknown. Versions before 0.3.0 omit this field. */
   readonly dataDisk?: DiskHealth;
   /** The status of off-site uploads. Reported only by the server that performs them. */

@@ -131,7 +131,22 @@ export function findOffSiteProblem(view: ClusterView): OffSiteProblem | null {
     const because = `${outdated.name} runs an earlier version of pgswarm that does not support the settings in archive.remote`;
     return { reason: 'ServersTooOld', because };
   }
-  return findDrillProblem(view) ?? findMountProblem(view) ?? findUploaderProblem(view);
+  return (
+    findDrillProblem(view) ??
+    findMountProblem(view) ??
+    findLocalVolumeProblem(view) ??
+    findUploaderProblem(view)
+  );
+}
+
+/** Docker silently creates a local volume on a node that lacks the named one. */
+function findLocalVolumeProblem({ servers, spec }: ClusterView): OffSiteProblem | null {
+  const volume = spec.archive.remote?.volume;
+  const local = servers.filter(({ report }) => report?.isOffSiteVolumeLocal === true);
+  if (volume === undefined || local.length === 0) return null;
+  const nodes = local.map(({ name, nodeName }) => nodeName ?? name).join(', ');
+  const because = `the volume ${volume} is on a local disk of ${nodes}, not on remote storage. Drain the node, create the volume again or mount its storage, and activate the node`;
+  return { reason: 'RemoteFailed', because };
 }
 
 function findMountProblem({ servers, spec }: ClusterView): OffSiteProblem | null {

@@ -49,9 +49,10 @@ function chooseAmongServers(view: ClusterView): string | null {
     (each) => !hasDelayedReplay(each.spec) && isStreaming(each, view),
   );
   const primary = servers.filter(({ name, report }) => name === state.primary && report !== null);
-  const healthy = [...standbys, ...primary].find(
+  const usable = [...standbys, ...primary].filter(
     (each) => !hasBrokenArchive(each) && !hasPlaceholder(each, 'offSite'),
   );
+  const healthy = usable.find(({ report }) => report?.isOffSiteVolumeLocal !== true) ?? usable[0];
   return (healthy ?? standbys[0])?.name ?? state.primary;
 }
 

@@ -35,6 +35,15 @@ export const diskSpaceRules: readonly Rule[] = [
       ].join(', '),
   }),
   filling({
+    id: 'docker-disk-filling',
+    about: "Docker's own disk is filling up. Once it is full, the node cannot start containers.",
+    type: 'DataVolume',
+    reason: 'DockerDiskLow',
+    getSpace: ({ report }) => report?.dockerDisk ?? null,
+    describe: ({ server, space }) =>
+      `Docker's root directory on ${server.nodeName ?? `the node of ${server.name}`}: ${describeVolumeSpace(space)}`,
+  }),
+  filling({
     id: 'archive-volume-filling',
     about: 'An archive volume is filling up. Once it is full, WAL accumulates on the data volume.',
     type: 'ArchiveVolume',
@@ -102,6 +111,8 @@ function filling(volume: {
   readonly id: string;
   readonly about: string;
   readonly type: ConditionType;
+  /** By default, the reason depends on the free space. */
+  readonly reason?: Reason;
   readonly getSpace: (server: ServerView, view: ClusterView) => VolumeSpace | null;
   readonly describe: (filling: LowSpaceVolume, view: ClusterView) => string;
 }): Rule {
@@ -118,7 +129,7 @@ function filling(volume: {
       return found.length === 0 ? null : found;
     },
     because: (found, view) => found.map((each) => describe(each, view)).join('; '),
-    condition: (found) => ({ type, reason: REASONS[worst(found)] }),
+    condition: (found) => ({ type, reason: volume.reason ?? REASONS[worst(found)] }),
   });
 }
 

@@ -6,6 +6,7 @@ import { type InstanceRuntime } from '../ports';
 import { createRolesWorker } from '../postgres/roles';
 import { createIdleArchiveWorker } from '../shared-storage/idle-archive';
 import { SharedStorageMonitor } from '../shared-storage/shared-storage-monitor';
+import { DockerDiskMonitor } from '../volume/docker-disk-monitor';
 import { dataDirectory } from '../volume/volume';
 import { connectArchives, type Dependencies } from './archives';
 import { type BaseDependencies } from './dependencies';
@@ -38,8 +39,10 @@ export function assembleRuntime(
     log,
     onSample: (each) => metrics.sampled(each),
   });
+  const dockerDisk = new DockerDiskMonitor(environment);
   for (const worker of [
     diskSpace,
+    dockerDisk,
     summaries,
     walConsistency,
     restoreMonitor,
@@ -81,6 +84,7 @@ export function assembleRuntime(
       restoreMonitor,
       importer,
       probes,
+      dockerDisk,
       retention,
       upgrades: startUpgradeFollowUp(retention.earlierArchives),
     }),

@@ -1,0 +1,43 @@
+/** Reports the free space on Docker's own disk, and whether the off-site volume is on that disk. */
+import { readFile, statfs } from 'node:fs/promises';
+import { classifyVolumeSpace } from '../../core/disk-space';
+import { FILE_ON_DOCKER_DISK, parseMountLayout } from '../../core/storage/mount-table';
+import { type VolumeSpace } from '../../core/storage/types';
+import { type InstanceEnvironment } from '../environment';
+import { type ComponentReportFields, type InstanceComponent } from '../instance-component';
+import { type Worker } from '../workers/worker';
+
+export class DockerDiskMonitor implements Worker, InstanceComponent {
+  readonly name = 'docker-disk';
+  readonly intervalMs = 5000;
+  readonly #environment: InstanceEnvironment;
+  #report: Partial<ComponentReportFields> = {};
+
+  constructor(environment: InstanceEnvironment) {
+    this.#environment = environment;
+  }
+
+  report(): Partial<ComponentReportFields> {
+    return this.#report;
+  }
+
+  async run(): Promise<void> {
+    const text = await readFile('/proc/self/mountinfo', 'utf8');
+    const layout = parseMountLayout(text, this.#environment);
+    this.#report = {
+      ...(layout.isDockerDiskSeparate ? { dockerDisk: await this.#measure() } : {}),
+      ...(layout.isOffSiteVolumeLocal ? { isOffSiteVolumeLocal: true } : {}),
+    };
+  }
+
+  async #measure(): Promise<VolumeSpace> {
+    const { blocks, bavail, bsize, files, ffree } = await statfs(FILE_ON_DOCKER_DISK);
+    const measurement = {
+      sizeBytes: blocks * bsize,
+      freeBytes: bavail * bsize,
+      bytesPerSecond: null,
+      inodes: { total: files, free: ffree },
+    };
+    return classifyVolumeSpace(measurement, this.#report.dockerDisk?.stage ?? 'ample');
+  }
+}
