@@ -36,6 +36,7 @@ import { isSwitchoverDeclared } from '../membership/succession';
 import { isFailing } from '../membership/removal';
 import { isReplicatingAsConfigured } from '../servers/following';
 import { hasImageCheckFailed } from '../swarm/image-checks';
+import { findServerStartObstacle } from '../swarm/start-obstacle';
 import { type Reason } from '../reasons';
 
 const notApplied = (reason: Reason): FailedCondition => ({ type: 'UpToDate', reason });
@@ -159,6 +160,7 @@ export function isUpdateExpected(view: ClusterView, standby: ServerView): boolea
     (hasServiceDrifted(standby, view) && !hasImageCheckFailed(view)) ||
     planRollingRestart(view)?.servers.includes(name) === true;
   const isPossible =
+    findServerStartObstacle(name, view) === null &&
     (describeBlockedCommits(view, name) === null || isPauseAccepted(view, name)) &&
     listOtherStandbys(view, name).every(
       (other) => isReplicatingAsConfigured(other, view) || !isFailing(other, view),

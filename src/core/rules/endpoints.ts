@@ -17,6 +17,7 @@ import { differencesOf, findServiceDrifts, isContainerBeingReplaced } from '../s
 import { findProxySubnet } from '../swarm/proxy-network';
 import { rule, type FailedCondition, type Rule } from './rule';
 import { isAwaitingImage } from '../swarm/image-checks';
+import { findStartObstacle } from '../swarm/start-obstacle';
 import { type Reason } from '../reasons';
 import { findTaskError } from '../swarm/tasks';
 
@@ -90,7 +91,12 @@ function nextUpdate(view: ClusterView): Drift | null {
   if (unusable !== undefined) return unusable;
   const services = endpointsOf(view)?.services ?? [];
   if (services.some((each) => isStarting(view, each))) return null;
-  return drifts(view).find(({ desired }) => !isAwaitingImage(view, desired.name)) ?? null;
+  return (
+    drifts(view).find(
+      ({ desired }) =>
+        !isAwaitingImage(view, desired.name) && findStartObstacle(desired, view) === null,
+    ) ?? null
+  );
 }
 
 /**
@@ -285,7 +291,10 @@ export const endpointRules: readonly Rule[] = [
     section: 'endpoints',
     about: 'An endpoint differs from the spec, and has not been updated yet.',
     when: (view) => drifts(view, false)[0] ?? null,
-    because: ({ desired, paths }) => `${desired.name} needs an update: ${paths.join(', ')}`,
+    because: ({ desired, paths }, view) =>
+      [`${desired.name} needs an update: ${paths.join(', ')}`, findStartObstacle(desired, view)]
+        .filter((text) => text !== null)
+        .join('; '),
     condition: { type: 'UpToDate', reason: 'EndpointUpdating' },
   }),
 ];

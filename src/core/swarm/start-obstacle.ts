@@ -1,0 +1,29 @@
+/** Swarm stops the container of an updated service even if the node cannot start the next one. */
+import { isChangingNode } from '../membership/placement';
+import { type ClusterView } from '../situation';
+import { type DesiredService } from '../steps';
+import { findServiceDrifts } from './drift';
+import { isPinnedToNode } from './endpoints';
+
+/** Returns why the service's node could not start a new container, or null. */
+export function findStartObstacle(service: DesiredService, view: ClusterView): string | null {
+  const node = view.swarm?.nodes.find(({ id }) => isPinnedToNode(service, id));
+  if (node === undefined) return null;
+  const { id, hostname, availability } = node;
+  if (availability === 'pause') {
+    return `${hostname} is paused, so it cannot start a new container. Run: docker node update --availability active ${hostname}`;
+  }
+  const isFull = view.servers.some(
+    (each) =>
+      each.nodeId === id &&
+      each.report?.dockerDisk?.stage === 'full' &&
+      !isChangingNode(each, view),
+  );
+  return isFull ? `Docker's disk on ${hostname} is too full to start a new container safely` : null;
+}
+
+/** Returns why a working server must keep its outdated container, or null. */
+export function findServerStartObstacle(name: string, view: ClusterView): string | null {
+  const drift = findServiceDrifts(view).find(({ server }) => server.name === name);
+  return drift?.server.report?.problem === null ? findStartObstacle(drift.desired, view) : null;
+}
