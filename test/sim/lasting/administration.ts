@@ -40,6 +40,7 @@ const MISHAPS: readonly LastingFault[] = [
 const ADMINISTRATION_FAULTS = [CONTAINER_REMOVED, POWER_LOST, ...MISHAPS];
 
 const ROLLING_UPDATE_MS = 90_000;
+const UPDATE_AFTER_MS = 1_000;
 
 const OFF_SITE_VOLUME_LOST: LastingFault = {
   name: 'container killed while the off-site volume cannot be mounted',
@@ -56,10 +57,41 @@ const OFF_SITE_VOLUME_LOST: LastingFault = {
   },
 };
 
+const NODE_MISHAPS: readonly LastingFault[] = [
+  {
+    name: 'rejoined, leaving an entry with the same host name',
+    isMomentary: true,
+    begin: (node, { swarm }) => {
+      const entry = swarm.nodes.find(({ id }) => id === node.id)!;
+      swarm.obsoleteNodes.push({ ...entry, state: 'down', isManager: false, isSwarmLeader: false });
+      node.rejoin();
+      return NO_REPAIR;
+    },
+  },
+  {
+    name: 'paused before an image update',
+    isMomentary: true,
+    begin: (node, world) => {
+      if (!node.isDrained && node.container !== null) {
+        world.swarm.setNode(node.name, { availability: 'pause' });
+      }
+      world.scheduler.after(UPDATE_AFTER_MS, () =>
+        world.changeSpec((spec) => ({ ...spec, image: 'pgswarm:next' })),
+      );
+      return NO_REPAIR;
+    },
+    cleanUp: ({ nodes }) => {
+      for (const node of nodes) if (node.isPaused) node.fill();
+    },
+  },
+];
+
 /** Lower seeds keep the faults with which they were recorded. */
 const FIRST_OFF_SITE_SEED = 20_000;
+const FIRST_NODE_MISHAP_SEED = 30_000;
 
 export const listAdministrationFaults = (seed: number): readonly LastingFault[] => [
   ...ADMINISTRATION_FAULTS,
   ...(seed < FIRST_OFF_SITE_SEED ? [] : [OFF_SITE_VOLUME_LOST]),
+  ...(seed < FIRST_NODE_MISHAP_SEED ? [] : NODE_MISHAPS),
 ];

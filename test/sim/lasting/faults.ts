@@ -12,6 +12,8 @@ export interface LastingFault {
   readonly isMomentary?: true;
   /** Configures what the fault needs, before the first step. */
   readonly prepare?: (world: World) => Promise<void>;
+  /** Removes what would keep the cluster from converging, after progress has been checked. */
+  readonly cleanUp?: (world: World) => void;
   readonly begin: (node: SimNode, world: World) => Heal;
 }
 

@@ -52,6 +52,7 @@ export async function runLastingSeed(
     const violation = (await progress.check()) ?? (await progress.checkPrediction());
     if (violation !== null) fail(...violation);
     for (const { heal } of open) heal();
+    for (const { cleanUp } of faults) cleanUp?.(world);
     world.changeSpec((spec) => ({ ...spec, failover }));
   };
   const layout = random.pick(LAYOUTS);

@@ -162,6 +162,10 @@ export class SimNode {
     return this.#isDrained;
   }
 
+  get isPaused(): boolean {
+    return this.#world.swarm.nodes.find(({ id }) => id === this.id)?.availability === 'pause';
+  }
+
   /** Joins the Swarm again after Docker has crashed. The node keeps its volumes, but gets a new ID. */
   rejoin(): void {
     this.id = this.#world.newId(`id-${this.name}`);

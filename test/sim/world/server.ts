@@ -31,6 +31,8 @@ export class SimServer {
   /** The service as it was when the container started. */
   #started: DesiredService | null = null;
   #container: Container | null = null;
+  /** A pause delays only the start after an update, since no operator can prevent other exits. */
+  #wasUpdatedWhilePaused = false;
 
   constructor(name: string, node: SimNode, world: World) {
     this.name = name;
@@ -64,6 +66,7 @@ export class SimServer {
   /** Applies a new or updated service. Null removes it from this node. */
   run(service: DesiredService | null): void {
     this.#service = service;
+    this.#wasUpdatedWhilePaused = this.node.isPaused && this.container !== null;
     if (this.container === null) this.startLater(CREATE_MS);
     else if (this.#isOutdated) this.#stopWhenReachable(this.container);
     if (service !== null && this.#isOutdated && this.port !== null) this.#waitForPort(service);
@@ -101,7 +104,8 @@ export class SimServer {
       if (service === null || node.isDrained || this.container !== null || !node.isPowered) return;
       const { port } = placementOf(service);
       const isPortFree = port === null || node.servers.every((other) => other.port !== port);
-      if (raft.isServing(node.name) && isPortFree) this.#start(service);
+      const isPending = this.#wasUpdatedWhilePaused && node.isPaused;
+      if (raft.isServing(node.name) && isPortFree && !isPending) this.#start(service);
       else this.startLater({ min, max });
     });
   }
@@ -179,6 +183,8 @@ export class SimServer {
       ? { state: 'shutdown', error: null }
       : { state: 'failed', error: 'task: non-zero exit (137)' };
     this.#reportExit(taskId, end, TASK_REPORT_MS);
+    // An administrator activates a paused node on which a container has failed.
+    if (end.error !== null && this.node.isPaused) this.node.fill();
     if (this.node.isPowered) this.startLater(RESTART_MS);
   }
 

@@ -21,6 +21,8 @@ type Changed = Parameters<Swarm['watch']>[0];
 /** Holds Swarm's state, which operators access through Raft. */
 export class SimSwarm {
   readonly nodes: ObservedNode[] = [];
+  /** The entries that rejoined nodes have left behind. */
+  readonly obsoleteNodes: ObservedNode[] = [];
   readonly #services = new Map<string, Service>();
   readonly #networks = new Map<string, { readonly cluster: string; readonly subnet?: string }>();
   readonly #secrets = new Set<string>();
@@ -91,7 +93,7 @@ export class SimSwarm {
   #seen(cluster: string): ObservedSwarm {
     return {
       seenAtMs: 0,
-      nodes: [...this.nodes],
+      nodes: [...this.obsoleteNodes, ...this.nodes],
       services: [...this.#services].map(([name, { desired, version }]) => ({
         id: name,
         name,
