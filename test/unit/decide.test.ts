@@ -883,6 +883,12 @@ const CASES: readonly Case[] = [
       /^data volume pgswarm\.orders\.pg2\.data on n2: 300MB of 2GB free, full in about 30m at the current rate$/,
   },
   {
+    name: "Docker's disk is low on space",
+    situation: withReport(pair, 'pg1', { dockerDisk: { ...ROOM, stage: 'short' } }),
+    rule: 'docker-disk-filling',
+    because: /^Docker's root directory on n1: 300MB of 2GB free$/,
+  },
+  {
     name: 'an archive volume is low on disk space',
     situation: withReport(pair, 'pg1', {
       archive: { ...ARCHIVE, room: { ...ROOM, stage: 'short' } },
