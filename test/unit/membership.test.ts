@@ -327,6 +327,48 @@ describe('a removed server', () => {
     expect(decide(withSwarm(lost, { services })).rule).to.equal('member-release');
   });
 
+  it('stays with the only copy of a backup while its new container opens the archive', () => {
+    const holding = withReport(removed, 'pg2', { backups: [backup], archive: archive([]) });
+    const recorded = withReport(afterRecord(holding), 'pg1', { archive: archive(['pg2']) });
+    const workers = [{ name: 'backup-catalogue', lastSuccessAgeMs: null, failure: null }];
+    for (const starting of [{ archive: null }, { workers }]) {
+      const restarted = withReport(recorded, 'pg2', { backups: [], ...starting });
+      expect(decide(restarted)).to.deep.include({ rule: 'member-retained', steps: [] });
+    }
+    expect(decide(withReport(recorded, 'pg2', { backups: [] })).rule).to.equal('member-release');
+  });
+
+  describe('with backups from before a major upgrade', () => {
+    const unlisted = { version: 17, installed: [17], canLink: true } as const;
+    const earlier = { id: backup.id, systemIdentifier: '1', postgresVersion: '16.5' };
+    const majorUpgrade = { ...unlisted, earlierBackups: [{ ...backup, ...earlier }] };
+    const retiredSystems = [{ systemIdentifier: '1', at: pair.now, hasDumps: false }];
+    const holding = withReport(
+      withReport(withState(removed, { retiredSystems }), 'pg1', { archive: archive(['pg2']) }),
+      'pg2',
+      { majorUpgrade, archive: archive([]) },
+    );
+
+    it('stays until they expire, unless a remaining server has them', () => {
+      expect(reasonOf(holding)).to.match(/20260101T000000Z.*16.5.*docker service rm/);
+      const recorded = afterRecord(holding);
+      const ruleWith = (name: string, report: Parameters<typeof withReport>[2]): string =>
+        decide(withReport(recorded, name, report)).rule;
+      expect(ruleWith('pg2', { majorUpgrade: unlisted })).to.equal('member-retained');
+      expect(ruleWith('pg2', null)).not.to.equal('member-release');
+      expect(ruleWith('pg1', { majorUpgrade })).to.equal('member-release');
+      const expired = { ...unlisted, earlierBackups: [] };
+      expect(ruleWith('pg2', { majorUpgrade: expired })).to.equal('member-release');
+    });
+
+    it('gives its port to the new primary meanwhile', () => {
+      const single = withReport(running({ servers: [pg1] }), 'pg1', { majorUpgrade });
+      expect(stepsOf(single, { primary: 'pg2', servers: [on('pg2', 'n1')] })).to.equal(
+        'clone pg2, primary pg2, update pg1, update pg2, member-retained',
+      );
+    });
+  });
+
   it('is released if it was lost before the edit', () => {
     expect(decide(withReport(removed, 'pg2', null)).rule).to.equal('member-release');
   });

@@ -274,6 +274,15 @@ describe('storage locations', () => {
       expect((await reclone(copied, 'pg2')).text).not.to.include('warning');
     });
 
+    it('warns about the only copy of a backup from before a major upgrade', async () => {
+      const earlierBackups = [{ ...BACKUP, systemIdentifier: '1', postgresVersion: '16.5' }];
+      const majorUpgrade = { version: 17, installed: [17], earlierBackups };
+      const only = withReport(withSpec(pair, placed({ archive: DISK })), 'pg2', { majorUpgrade });
+      expect((await reclone(only, 'pg2')).text).to.include(BACKUP.id);
+      const both = withReport(only, 'pg1', { majorUpgrade });
+      expect((await reclone(both, 'pg2')).text).not.to.include(BACKUP.id);
+    });
+
     it('does not recreate a cluster from the location that a server has left', async () => {
       const moved = settled((await reclone(edited, 'pg2')).after);
       const identity = deletedClusterIdentity(moved.state!);

@@ -1,5 +1,6 @@
 /** Moves a standby to the storage declared in the spec. Used by `pgswarm reclone`. */
-import { type ServerView } from '../../core/situation';
+import { describeStrandedBackup } from '../../core/major-upgrade/earlier-backups';
+import { type ClusterView, type ServerView } from '../../core/situation';
 import { type ServerSpec, type Spec } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 import { getStorageMoveTarget, recordedStorage } from '../../core/storage/active';
@@ -92,6 +93,7 @@ async function awaitArchiveCopies(ports: CliPorts, cluster: string, name: string
     isReached: (known) => findUncopied(known) === null || ports.clock.monotonicMs() >= deadlineMs,
     refused: () => null,
   });
+  warnAboutStrandedBackup(ports, last.view, name);
   const { servers } = last.view;
   const isUnknown = servers.find((each) => each.name === name)?.report?.archive == null;
   const uncopied = findUncopied(last) ?? (isUnknown ? 'its archive could not be checked' : null);
@@ -104,6 +106,13 @@ async function awaitArchiveCopies(ports: CliPorts, cluster: string, name: string
   ports.output.note(
     `warning: ${name} may have the only copy of some files: ${uncopied}. Keep its old archive.`,
   );
+}
+
+export function warnAboutStrandedBackup(ports: CliPorts, view: ClusterView, name: string): void {
+  const server = view.servers.find((each) => each.name === name);
+  const stranded = server === undefined ? null : describeStrandedBackup(server, view);
+  if (stranded === null) return;
+  ports.output.note(`warning: keep the old archive of ${name}: ${stranded}.`);
 }
 
 const movePendingError = (cluster: string, server: string): Error =>

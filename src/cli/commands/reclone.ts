@@ -12,7 +12,7 @@ import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest, type UserRequest } from '../submit-request';
 import { requireServer, explainBlockedCommits } from '../servers';
-import { requestStorageMove } from './move-storage';
+import { requestStorageMove, warnAboutStrandedBackup } from './move-storage';
 import { findPendingNode } from '../../core/membership/placement';
 
 export interface RecloneOptions {
@@ -136,6 +136,7 @@ async function describeNodeChange(
   const { view } = await loadCluster(ports, spec.cluster);
   const server = view.servers.find((each) => each.name === name);
   const node = server === undefined ? null : findPendingNode(server, view);
+  if (node !== null) warnAboutStrandedBackup(ports, view, name);
   return node === null
     ? ''
     : ` ${name} will be stopped and moved to ${node.hostname}.${blockedCommitsWarning(state, spec, name)}`;

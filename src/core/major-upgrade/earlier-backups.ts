@@ -2,10 +2,11 @@
 import { type OffSiteRetentionSpec } from '../remote/types';
 import { findOffSiteStore } from '../remote/status';
 import { effectiveOffSiteRetention, withTiersAsWindow } from '../retention/off-site';
-import { type ClusterView } from '../situation';
+import { type ClusterView, type ServerView } from '../situation';
 import { type EarlierBackup } from './protocol';
 import { formatCount } from '../plural';
 import { type RetiredSystem } from './types';
+import { listUnsharedEarlierBackups } from './unshared-backups';
 
 export interface EarlierBackupStatus extends EarlierBackup {
   readonly on: readonly string[];
@@ -33,6 +34,15 @@ export function listEarlierBackups(view: ClusterView): readonly EarlierBackupSta
     found.set(backup.id, { ...backup, on, offSite: true, expires });
   }
   return [...found.values()].toSorted((a, b) => a.id.localeCompare(b.id));
+}
+
+/** Describes an earlier backup that the cluster would lose with this server's archive, if there is one. */
+export function describeStrandedBackup(server: ServerView, view: ClusterView): string | null {
+  const stored = new Set(findOffSiteStore(view)?.earlier?.backups.map(({ id }) => id));
+  const backup = listUnsharedEarlierBackups(server, view).findLast(({ id }) => !stored.has(id));
+  if (backup === undefined) return null;
+  const expires = describeExpiry(backup, view, view.spec.backup.retention);
+  return `its backup ${backup.id} of PostgreSQL ${backup.postgresVersion} (expires: ${expires}) is not copied to other servers, because it belongs to a different major version`;
 }
 
 /** The record can lack a dump, because it is made when the primary already reports the new system. */

@@ -1,4 +1,5 @@
 /** Decides when a server gives up a published port that another server needs. */
+import { listUnsharedEarlierBackups } from '../major-upgrade/unshared-backups';
 import { type ServerView } from '../situation';
 import { findPortHolder, findPortSuccessor, getPublishedPort, type PortView } from './placement';
 import { countNeededStandbys, listSubstitutes } from './substitutes';
@@ -24,5 +25,8 @@ export function mustReleasePort(server: ServerView, view: PortView): boolean {
   if (!server.isRemoved) return true;
   // The restart itself waits until the successor is replicating.
   const isSuccessorReady = (successor.asStandby ?? successor.asPrimary) !== null;
-  return isSuccessorReady && listSubstitutes(server, view).length < countNeededStandbys(view, true);
+  const mayStay =
+    listSubstitutes(server, view).length < countNeededStandbys(view, true) ||
+    listUnsharedEarlierBackups(server, view).length > 0;
+  return isSuccessorReady && mayStay;
 }

@@ -1,6 +1,8 @@
 /** Decides whether the cluster still needs a server that has been removed from the spec. */
 import { type BackupSummary } from '../backup/types';
 import { failoverPriority } from '../failover/priority';
+import { describeStrandedBackup } from '../major-upgrade/earlier-backups';
+import { listSystemChanges } from '../major-upgrade/history';
 import { isReceivingWal } from '../replication/cascade';
 import { pendingRestartParameters } from '../restarts/pending';
 import { isReplicatingAsConfigured } from '../servers/following';
@@ -34,8 +36,33 @@ export function findRemovalBlocker(server: ServerView, view: ClusterView): strin
   if (server.report === null) return findSilentServerBlocker(server, view);
   return (
     (isFailing(server, view) ? null : findReplicationBlocker(server, view)) ??
-    withGiveUpHint(findUncopiedFiles(server, listRemaining(view)), server)
+    withGiveUpHint(findOnlyCopies(server, listRemaining(view), view), server)
   );
+}
+
+/** Describes what the cluster would lose with a removed server's archive; null if nothing. */
+export function findOnlyCopies(
+  server: ServerView,
+  others: readonly ServerView[],
+  view: ClusterView,
+): string | null {
+  const found = findUncopiedFiles(server, others) ?? describeStrandedBackup(server, view);
+  return found === null && hadOnlyCopies(server, view) && !hasListedArchives(server, view)
+    ? 'it has not listed its archive, which had WAL or backups that no remaining server had'
+    : found;
+}
+
+export const hadOnlyCopies = ({ name }: ServerView, { state }: ClusterView): boolean =>
+  state.members?.find((each) => each.name === name)?.hasOnlyCopies === true;
+
+/** The first reports of a new container contain no backups, even if its archive has some. */
+function hasListedArchives({ report }: ServerView, { state }: ClusterView): boolean {
+  if (report?.archive == null) return false;
+  const catalogue = report.workers?.find(({ name }) => name === 'backup-catalogue');
+  // Versions that cannot link never list earlier backups.
+  const { canLink, earlierBackups } = report.majorUpgrade ?? {};
+  const listsEarlier = canLink === true && listSystemChanges(state).length > 0;
+  return catalogue?.lastSuccessAgeMs !== null && (!listsEarlier || earlierBackups !== undefined);
 }
 
 const listRemaining = ({ servers }: ClusterView): readonly ServerView[] =>
@@ -58,15 +85,16 @@ const withGiveUpHint = (because: string | null, { service }: ServerView): string
     : `${because}. To give up on the server, run: docker service rm ${service?.name ?? ''}`;
 
 function findSilentServerBlocker(server: ServerView, view: ClusterView): string | null {
-  const { name, nodeId, lastSeenMs, taskError } = server;
-  const { swarm, nowMs, situation, state } = view;
+  const { nodeId, lastSeenMs, taskError } = server;
+  const { swarm, nowMs, situation } = view;
   const silentMs = nowMs - (lastSeenMs ?? situation.observation.leadingSinceMs);
   const canStart = nodeId !== null && swarm !== null && canHostServer(nodeId, swarm);
   const mayReturn =
     canStart && silentMs <= LOST_AFTER_MS && (lastSeenMs !== null || taskError === null);
   if (mayReturn || !hasReportGracePeriodElapsed(view)) return 'it is not responding at the moment';
   const hasOnlyCopies =
-    state.members?.find((each) => each.name === name)?.hasOnlyCopies === true ||
+    hadOnlyCopies(server, view) ||
+    describeStrandedBackup(server, view) !== null ||
     findUncopiedBackup(server, listRemaining(view)) !== undefined;
   const because = 'it is not responding, and has WAL or backups that no remaining server has';
   return withGiveUpHint(hasOnlyCopies ? because : null, server);

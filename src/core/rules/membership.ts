@@ -5,7 +5,7 @@ import {
   findPortHolder,
   getPublishedPort,
 } from '../membership/placement';
-import { findRemovalBlocker, findUncopiedFiles } from '../membership/removal';
+import { findOnlyCopies, findRemovalBlocker, hadOnlyCopies } from '../membership/removal';
 import { findOperationBlocker } from '../operations/active';
 import { isInSyncSet } from '../replication/sync';
 import { type ClusterView, type ServerView } from '../situation';
@@ -20,8 +20,8 @@ function toMember(server: ServerView, view: ClusterView): Member {
   const others = view.servers.filter((each) => each !== server);
   const hasOnlyCopies =
     report === null
-      ? view.state.members?.find((each) => each.name === name)?.hasOnlyCopies === true
-      : isRemoved && findUncopiedFiles(server, others) !== null;
+      ? hadOnlyCopies(server, view)
+      : isRemoved && findOnlyCopies(server, others, view) !== null;
   return {
     name,
     port: (isRemoved ? getPublishedPort(server) : null) ?? spec.port,
