@@ -1,4 +1,5 @@
 /** A temporary copy must load the cluster's libraries, but must not run their jobs. */
+import { execFileSync } from 'node:child_process';
 import { expect } from 'chai';
 import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
 import { eventually } from '../support/eventually';
@@ -6,7 +7,13 @@ import { primaryWith, settingsWith } from './support/assignments';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { RestoringServer } from './support/restoring-server';
 
-const PRELOADED = { shared_preload_libraries: 'pg_stat_statements', 'app.tenant': 'north' };
+const PRELOADED = {
+  shared_preload_libraries: 'pg_stat_statements',
+  'app.tenant': 'north',
+  TimeZone: 'Asia/Kolkata',
+  search_path: 'shop, public',
+  lc_monetary: 'en_GB.UTF-8',
+};
 
 describe('a drill of a cluster with preloaded libraries', function () {
   this.timeout(300_000);
@@ -16,6 +23,7 @@ describe('a drill of a cluster with preloaded libraries', function () {
   before(async function () {
     const binDirectory = findBinDirectory();
     if (binDirectory === null || runAs() === null) this.skip();
+    execFileSync('localedef', ['-i', 'en_GB', '-f', 'UTF-8', 'en_GB.UTF-8']);
     server = await RestoringServer.begin(binDirectory, { parameters: PRELOADED });
     cleanUp.push(() => server.end());
     await eventually(() =>
@@ -47,6 +55,19 @@ describe('a drill of a cluster with preloaded libraries', function () {
       `select count(*) > 0 and current_setting('app.tenant', true) = 'north'
          and current_setting('max_worker_processes') = '0' from pg_stat_statements`,
     );
+  });
+
+  it('reads and prints values as the primary does', async () => {
+    await drill(
+      'values',
+      `select 1.5::money::text = '£1.50' and '2026-01-01 05:30'::timestamptz = '2026-01-01 00:00Z'
+         and current_setting('search_path') = 'shop, public'`,
+    );
+  });
+
+  it('is matched by the server that verifies a dump', async () => {
+    await server.pg1.sql('create table fees as select 1.5::money', { database: 'app' });
+    await server.backUp('dump');
   });
 
   it('replays WAL that needs a higher limit than the backup has', async () => {

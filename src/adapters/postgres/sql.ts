@@ -1,6 +1,7 @@
 /** SQL statements that pgswarm runs on the local server. */
 import { ENDPOINT_ROLE, PASSWORD_LOOKUP_DATABASE, REPLICATION_ROLE } from '../../core/names';
 import { STAGING_DATABASE_PREFIX } from '../../core/dump-file/sql';
+import { DATA_PARAMETERS } from '../../core/postgres/temporary-settings';
 
 /**
  * The `application_name` used while cloning. It differs from the server name so that the connection
@@ -386,7 +387,7 @@ select from pg_file_settings
  */
 export const DUMP_REQUIRED_SETTINGS_SQL = `
 select name, current_setting(name) as value from pg_settings
- where name in ('shared_preload_libraries', 'max_locks_per_transaction')
+ where name = any('{${DATA_PARAMETERS.join()}}')
     or name like '%.%' and source = 'configuration file'`;
 export const TOTAL_DATABASE_SIZE_SQL = `
 select coalesce(sum(pg_database_size(oid)), 0)::text as bytes from pg_database`;

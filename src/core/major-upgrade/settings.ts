@@ -12,7 +12,6 @@ type Parameters = Readonly<Record<string, string>>;
 const SCHEMA_PARAMETERS: readonly string[] = [
   'max_connections',
   'max_wal_senders',
-  'max_locks_per_transaction',
   'max_prepared_transactions',
 ];
 

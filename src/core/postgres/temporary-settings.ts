@@ -11,13 +11,25 @@ export const WITHOUT_WORKERS: Parameters = {
   max_worker_processes: '0',
 };
 
-/** Selects the libraries that may be needed to read the data, their settings and the `others`. */
+/**
+ * What a server needs to read the data, or to exchange a dump with the cluster. A dump does not record
+ * the locale in which its `money` values were printed, and a dump of many partitions needs the locks.
+ */
+export const DATA_PARAMETERS: readonly string[] = [
+  'shared_preload_libraries',
+  'dynamic_library_path',
+  'extension_control_path',
+  'lc_monetary',
+  'max_locks_per_transaction',
+];
+
+/** Selects `DATA_PARAMETERS`, the settings of extensions and the `others`. */
 export const selectLibraryParameters = (
   user: Parameters,
   others: readonly string[] = [],
 ): Parameters =>
   Object.fromEntries(
     Object.entries(user).filter(
-      ([name]) => ['shared_preload_libraries', ...others].includes(name) || name.includes('.'),
+      ([name]) => [...DATA_PARAMETERS, ...others].includes(name) || name.includes('.'),
     ),
   );

@@ -125,10 +125,12 @@ export function applyRecoveryLogEntry(log: RecoveryLog, entry: RecoveryLogEntry)
   );
 }
 
-/** Converts a PostgreSQL UTC timestamp such as `2026-11-21 17:14:59.1+00` to ISO 8601. */
+/** Converts a PostgreSQL timestamp such as `2026-11-21 17:14:59.1+01` to ISO 8601 in UTC. */
 export function postgresTimestampToIso(text: string): string | null {
-  const [, date, time] = /^(\S+) (\S+?)(?:\+00| UTC)$/.exec(text.trim()) ?? [];
-  return date === undefined || time === undefined ? null : `${date}T${time}Z`;
+  const [, date = '', time = '', fraction = '', hours = '+00', minutes = ':00'] =
+    /^(\S+) ([\d:]+)(\.\d+)?(?:([+-]\d\d)(:\d\d)?| UTC)$/.exec(text.trim()) ?? [];
+  const ms = Date.parse(`${date}T${time}${hours}${minutes}`);
+  return Number.isNaN(ms) ? null : new Date(ms).toISOString().replace('.000', fraction);
 }
 
 function readTooLow({ fields }: RecoveryLogEntry, log: RecoveryLog): Partial<RecoveryLog> {

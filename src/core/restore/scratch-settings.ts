@@ -63,11 +63,18 @@ export interface ScratchServerSettings {
   readonly keepsData: boolean;
 }
 
-/** Selects the spec's parameters that a copy needs. A dump of many partitions needs the locks. */
+/** The parameters that change the meaning or the output of a user's query. */
+const QUERY_PARAMETERS: readonly string[] = [
+  ...['timezone', 'timezone_abbreviations', 'datestyle', 'intervalstyle', 'lc_numeric', 'lc_time'],
+  ...['search_path', 'default_text_search_config', 'bytea_output', 'extra_float_digits'],
+  ...['standard_conforming_strings', 'transform_null_equals'],
+];
+
+/** Selects the spec's parameters that a copy needs. */
 export const selectScratchParameters = (
   settings: Pick<ScratchServerSettings, 'parameters'>,
 ): ScratchServerSettings['parameters'] =>
-  selectLibraryParameters(userParameters(settings), ['max_locks_per_transaction']);
+  selectLibraryParameters(userParameters(settings), QUERY_PARAMETERS);
 
 /** Renders `postgresql.conf` for the temporary server. */
 export function renderScratchServerSettings(settings: ScratchServerSettings): string {

@@ -84,15 +84,16 @@ export class RestoringServer {
     return report;
   }
 
-  async backUp(): Promise<string> {
+  async backUp(method = BACKUP.method): Promise<string> {
     const id = `b${this.#next()}`;
-    const told = { settings: this.#settings, backup: { id, ...BACKUP } };
+    const told = { settings: this.#settings, backup: { id, ...BACKUP, method } };
     this.leader.assign('pg1', primaryWith(), told);
-    await this.leader.until(
+    const { report } = await this.leader.until(
       'pg1',
-      ({ backup }) => backup?.id === id && backup.state === 'done',
+      ({ backup }) => backup?.id === id && backup.state !== 'running',
       60_000,
     );
+    if (report.backup?.state !== 'done') throw new Error(report.backup?.words);
     return id;
   }
 
