@@ -63,6 +63,12 @@ const HUNTS: readonly FixedLife[] = [
     'upgrade.1',
   ),
   found(
+    'upgrade-and-move',
+    'an upgrade with libraries and a monetary locale, and a move to a new server',
+    '1,17,asynchronous,none,none',
+    'upgrade.9378 relocate.1 verify.1',
+  ),
+  found(
     'blocked-promotion',
     'a query on the standby would block its promotion',
     '2,18,asynchronous,none,none',

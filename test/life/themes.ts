@@ -121,6 +121,7 @@ const NEEDS: Readonly<Record<string, (layout: Layout) => boolean>> = {
   'emptied-failover': ({ servers, durability }) => servers > 1 && durability === 'asynchronous',
   roll: ({ durability }) => durability !== 'required',
   rekey: ({ store, durability }) => store === 'plain' && durability !== 'required',
+  relocate: ({ servers }) => servers === 1,
   upgrade: ({ version }) => version === 17,
 };
 
@@ -129,7 +130,7 @@ const MIXED_ALWAYS = ['commit', 'switch', 'abandoned', ...ENDINGS];
 const MIXED_SOMETIMES = [
   ...['traffic', 'fill', 'checkpoint', ...BACKUPS, 'reload', 'preview', 'clone', ...CHECKS],
   ...['kill', 'kill-writing', 'unstartable', 'switchover', 'failover', 'upgrade'],
-  ...['damage-wal', 'damage-backup', 'clock', 'server-clock'],
+  ...['damage-wal', 'damage-backup', 'clock', 'server-clock', 'relocate'],
 ];
 
 export interface Hunt {

@@ -59,10 +59,11 @@ export async function previewPoint(
   if (!(await restoreIfOffered(life, offer, start))) return;
   const socket = life.place.previewOn(server);
   if (socket === null) throw new Difference(`there is no preview on ${server}`);
-  const show = 'show shared_preload_libraries';
-  const libraries = JSON.stringify(await life.place.sessions.query(socket, 'app', show));
-  if (libraries !== JSON.stringify(await life.sql('app', show))) {
-    throw new Difference(`the preview has different libraries than the primary: ${libraries}`);
+  const show =
+    "select current_setting('shared_preload_libraries') as libraries, 1.5::money::text as amount";
+  const settings = JSON.stringify(await life.place.sessions.query(socket, 'app', show));
+  if (settings !== JSON.stringify(await life.sql('app', show))) {
+    throw new Difference(`the preview has different settings than the primary: ${settings}`);
   }
   const found = await readContents(life.place.sessions, socket);
   const wrong = differences(point.held.contents, found, { mayHaveLaterSequences: true });

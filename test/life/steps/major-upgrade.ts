@@ -1,18 +1,36 @@
 /** A major upgrade that is accepted or undone after a commit on the new version. */
 import { type Random } from '../../sim/kernel/random';
 import { untilClaimed } from '../checks/copies';
-import { document, Difference, WAIT, type Life } from '../life';
+import { document, Difference, WAIT, type Life, type Wanted } from '../life';
 import { type Point } from '../model/model';
 import { CLUSTER } from '../place/place';
 import { settle } from '../settle';
 import { beginAudit, checkAudit } from './login-audit';
 import { mark } from './marks';
+import { beginPrices, checkPrices } from './prices';
 import { untilCopied } from './restores';
 import { ordinarily, type Verb } from './verb';
 import { remember } from './writes';
 
 const ofVersion = (version: number, points: readonly Point[]): readonly Point[] =>
   points.map((point) => ({ ...point, version }));
+
+/** Adds objects that the temporary servers of an upgrade could change. */
+async function addHazards(
+  life: Life,
+  random: Random,
+): Promise<Pick<Wanted, 'parameters'> & { readonly check: () => Promise<void> }> {
+  const isAudited = random.fork('audit').chance(0.5);
+  if (isAudited) await beginAudit(life);
+  const hasPrices = random.fork('prices').chance(0.5);
+  return {
+    parameters: { ...life.wanted.parameters, ...(hasPrices ? await beginPrices(life) : {}) },
+    check: async () => {
+      if (isAudited) await checkAudit(life);
+      if (hasPrices) await checkPrices(life);
+    },
+  };
+}
 
 async function upgrade(life: Life, random: Random): Promise<void> {
   const { place, wanted: before, primary } = life;
@@ -22,16 +40,15 @@ async function upgrade(life: Life, random: Random): Promise<void> {
     await place.sessions.close();
     await life.type('major-upgrade', CLUSTER, '--yes', ...options, ...WAIT);
   };
-  const isAudited = random.fork('audit').chance(0.5);
-  if (isAudited) await beginAudit(life);
+  const { parameters, check } = await addHazards(life, random);
   const more = { ...before.more, image: 'pgswarm:both' };
-  life.wanted = { ...before, primary, version: 18, more };
+  life.wanted = { ...before, primary, version: 18, parameters, more };
   await place.sessions.close();
   const { code, text } = await place.apply(document(life.wanted), ...WAIT);
   if (code !== 0) throw new Difference(`the rehearsal of the upgrade failed:\n${text}`);
   await run();
   await settle(life);
-  if (isAudited) await checkAudit(life);
+  await check();
   const { contents, points, abandoned = [], replaced = [] } = life.model;
   life.model = { ...life.model, points: [], abandoned: [] };
   const isAccepted = random.chance(0.5);

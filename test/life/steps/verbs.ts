@@ -11,6 +11,7 @@ import { FEEDING } from './feed';
 import { OFF_SITE } from './off-site';
 import { OVERLAPS } from './overlaps';
 import { PASSWORDS } from './passwords';
+import { RELOCATING } from './relocation';
 import { RESTORING, REWINDING } from './restores';
 import { SAMPLES } from './samples';
 import { SERVING } from './servers';
@@ -42,6 +43,7 @@ export const VERBS: Readonly<Record<string, Verb>> = {
   ...UPGRADING,
   ...REWINDING,
   ...SAMPLES,
+  ...RELOCATING,
 };
 
 /** The steps from which a life draws outside a hunt. */
