@@ -51,7 +51,7 @@ const VERSION_SENSITIVE = words(`
   tablespaces-restored settings standby-timeline contents restore-subscriptions restore-summaries
   incremental logical-replication declared roles every-parameter parameter-forms diverged-wal
   rewind-after-crash fill-segment major-upgrade-obstacles monitoring activity hba-lines wal-check
-  restore restore-unstartable reserved-timeline streamed-dump
+  restore restore-unstartable reserved-timeline streamed-dump dump-search
 `);
 
 /** These test features that PostgreSQL 15 lacks. */

@@ -140,7 +140,7 @@ describe('pg_dump invocation', () => {
       '--lock-wait-timeout=300000',
       '--compress=zstd:1',
     ]);
-    expect(asked.at(-1)).to.match(/^--dbname=dbname='it\\'s' options='-c .*'$/);
+    expect(asked.at(-1)).to.equal("--dbname=dbname='it\\'s'");
   });
 
   it('uses a compression method that this pg_dump version supports', () => {

@@ -56,7 +56,8 @@ export const buildPgDumpArguments = (plan: DumpPlan): readonly string[] => [
   `--jobs=${plan.jobs}`,
   `--lock-wait-timeout=${LOCK_WAIT_TIMEOUT_MS}`,
   `--compress=${compressionOf(plan)}`,
-  connectionArgument(plan.database),
+  // Options in this string would replace those in PGOPTIONS.
+  `--dbname=dbname=${quote(plan.database)}`,
 ];
 
 /**

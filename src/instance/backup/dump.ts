@@ -11,6 +11,7 @@ import { join } from 'node:path';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { syncDirectory, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { runPostgresClient } from '../../adapters/postgres/clients';
+import { dumpLocalDatabase, watchVerboseDump } from '../../adapters/postgres/dump-guard';
 import { DATABASES_TO_DUMP_SQL } from '../../adapters/postgres/sql';
 import { type OmittedUnloggedRelations } from '../../core/backup/types';
 import {
@@ -86,17 +87,25 @@ export async function writeDump(directory: string, context: BackupContext): Prom
  */
 async function dumpDatabase(plan: DumpPlan, { source, signal }: BackupContext): Promise<void> {
   const { binDirectory, machine } = source;
-  const run = async (jobs: number): Promise<unknown> =>
-    await runPostgresClient(
-      'pg_dump',
-      [...buildPgDumpArguments({ ...plan, jobs }), ...superuserConnectionArguments(machine)],
-      { binDirectory, signal },
-    );
+  const address = { ...machine, database: plan.database };
+  const run = async (jobs: number): Promise<void> =>
+    await dumpLocalDatabase({ address, signal }, async (guard, dumpArguments) => {
+      await removeLargeTree(plan.directory);
+      await runPostgresClient(
+        'pg_dump',
+        [
+          ...buildPgDumpArguments({ ...plan, jobs }),
+          ...superuserConnectionArguments(machine),
+          ...dumpArguments,
+          '--verbose',
+        ],
+        { binDirectory, ...watchVerboseDump(guard) },
+      );
+    });
   try {
     await run(plan.jobs);
   } catch (error) {
     if (!errorMessage(error).includes('could not obtain lock on relation')) throw error;
-    await removeLargeTree(plan.directory);
     await run(1);
   }
 }

@@ -2,9 +2,11 @@
  * Runs pg_dump for `pgswarm dump`. It runs beside the server, because only this image is certain to have the
  * server's major version.
  */
-import { Transform, type Readable } from 'node:stream';
+import { Transform, type Readable, type Writable } from 'node:stream';
+import { finished } from 'node:stream/promises';
 import { encodeFrame } from '../../adapters/frames';
 import { runPostgresClient, type ClientProgramOptions } from '../../adapters/postgres/clients';
+import { dumpLocalDatabase, type DumpGuard } from '../../adapters/postgres/dump-guard';
 import { type LocalPostgresAddress } from '../../adapters/postgres/local-connection';
 import { detectPostgresMajorVersion } from '../../adapters/postgres/new-data-directory';
 import {
@@ -55,7 +57,7 @@ async function runDump(
   request: StreamedDumpRequest,
   { address, binDirectory }: DumpSource,
   signal: AbortSignal,
-  streams: Pick<ClientProgramOptions, 'output' | 'onLine'>,
+  { output, onLine }: Required<Pick<ClientProgramOptions, 'output' | 'onLine'>>,
 ): Promise<void> {
   // Unlike --dbname, PGDATABASE is never read as a connection string.
   const variables = {
@@ -70,15 +72,41 @@ async function runDump(
   const selection = buildStreamedDumpArguments(request, version);
   if (request.schemas.length > 0 && request.tables.length === 0) {
     for (const warning of await describeOmittedChildren(selection, options)) {
-      streams.onLine?.(warning);
+      onLine(warning);
     }
   }
   const needsChildren = version < TABLE_AND_CHILDREN_SINCE && request.tables.length > 0;
   const children = needsChildren ? await listChildTables(selection, options) : [];
-  await runPostgresClient('pg_dump', [...selection, ...children.map((name) => `--table=${name}`)], {
-    ...options,
-    ...streams,
+  const all = [...selection, ...children.map((name) => `--table=${name}`)];
+  const isPartial = request.schemas.length + request.tables.length > 0;
+  const dump = {
+    address: { ...address, database: request.database },
+    signal,
+    listSelectedOids: isPartial ? async () => await listSelectedOids(all, options) : undefined,
+  };
+  await dumpLocalDatabase(dump, async (guard, dumpArguments) => {
+    const gate = holdUntilChecked(guard, output);
+    try {
+      const streams = { signal: guard.signal, output: gate, onLine };
+      await runPostgresClient('pg_dump', [...all, ...dumpArguments], { ...options, ...streams });
+      await finished(gate.end());
+    } finally {
+      gate.unpipe(output).destroy();
+    }
   });
+}
+
+/** pg_dump writes nothing before it holds its locks. A rejected attempt must not reach the client. */
+function holdUntilChecked({ signal, check }: DumpGuard, output: Writable): Transform {
+  const gate = new Transform({
+    transform: (chunk: Buffer, _, done) =>
+      void check().then(() => done(null, signal.aborted ? undefined : chunk)),
+  });
+  const close = (): void => void gate.destroy();
+  signal.addEventListener('abort', close);
+  gate.once('close', () => signal.removeEventListener('abort', close));
+  gate.pipe(output, { end: false });
+  return gate;
 }
 
 /** Only pg_dump knows which tables its patterns match. Its verbose comments contain their OIDs. */

@@ -3,6 +3,12 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ignoreAbortError } from '../../adapters/abort';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
+import {
+  guardDump,
+  TABLE_FILES_SQL,
+  watchVerboseDump,
+  type DumpGuard,
+} from '../../adapters/postgres/dump-guard';
 import { describeFunctionPaths } from '../../adapters/postgres/function-paths';
 import {
   chooseRowHash,
@@ -24,6 +30,7 @@ import {
 import { suspendTableOptions } from '../../adapters/postgres/import/suspended-options';
 import { SessionFactory, type SqlSession } from '../../adapters/postgres/import/session';
 import { runProgram } from '../../adapters/postgres/programs';
+import { listRewrittenTables, type TableFile } from '../../core/backup/rewritten-tables';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { formatMegabytes } from '../../core/spec/quantities';
 import { buildExclusionArguments, isExcludedEntry } from '../../core/import/exclusions';
@@ -104,7 +111,7 @@ export async function rehearseSchema(
 ): Promise<void> {
   const directory = join(context.directory, DUMP_DIRECTORY);
   try {
-    const quiet = { ...context, onProgress: () => undefined };
+    const quiet = { ...context, onProgress: () => undefined, check: () => Promise.resolve() };
     context.onProgress(`trying the schema of database ${database.name}`);
     await dump(quiet, database, '--schema-only', directory);
     await restoreDatabase(directory, { ...restoreOptions(context, database), withRows: false });
@@ -147,7 +154,20 @@ async function copy(
   if (replicationName !== null) assertStillPublished(context, snapshot.published, copied);
 
   const directory = join(context.directory, DUMP_DIRECTORY);
-  await dump(context, copied, `--snapshot=${snapshot.id}`, directory);
+  const findRewritten = async (): Promise<readonly string[]> => {
+    // A subscription replays a TRUNCATE, and the cutover copies a rewritten table again.
+    if (replicationName !== null) return [];
+    const current = await sessions.openSource(access.address, database.name);
+    const after = await current.query<TableFile>(
+      `${TABLE_FILES_SQL} and format('%I.%I', nspname, relname) = any ($1)`,
+      [copied.tables.map(({ name }) => name)],
+    );
+    current.close();
+    return listRewrittenTables(await snapshot.session.query<TableFile>(TABLE_FILES_SQL), after);
+  };
+  await guardDump(context.signal, findRewritten, async (guard) => {
+    await dump({ ...context, ...guard }, copied, `--snapshot=${snapshot.id}`, directory);
+  });
   const target = await sessions.openTarget(context.target, database.name);
   const hash = await chooseRowHash(snapshot.session, target);
   const readSource = async (): Promise<ReadonlyMap<string, TableChecksum>> => {
@@ -247,7 +267,15 @@ function assertStillPublished(
 }
 
 async function dump(
-  { access, binDirectory, signal, spec: { jobs }, machine, onProgress }: CopyContext,
+  {
+    access,
+    binDirectory,
+    signal,
+    check,
+    spec: { jobs },
+    machine,
+    onProgress,
+  }: CopyContext & DumpGuard,
   { name, tables, excluded, encoding }: InspectedDatabase,
   selection: string,
   directory: string,
@@ -272,13 +300,11 @@ async function dump(
     ],
     {
       binDirectory,
-      signal,
-      omitted: /^pg_dump: (?!error|detail|hint)/,
-      onLine: (line) => {
+      ...watchVerboseDump({ signal, check }, (line) => {
         if (!line.startsWith('pg_dump: dumping contents of table')) return;
         started += 1;
         report();
-      },
+      }),
     },
   );
 }

@@ -1,0 +1,92 @@
+/** Keeps pg_dump from silently omitting rows. See `core/backup/rewritten-tables.ts`. */
+import { listRewrittenTables, type TableFile } from '../../core/backup/rewritten-tables';
+import { OperatingError } from '../../core/errors';
+import { formatNameList, MAX_LISTED_NAMES } from '../../core/postgres/contents';
+import { withLocalConnection, type LocalPostgresAddress } from './local-connection';
+import { type ProgramOptions } from './programs';
+import { queryRows } from './statement-runner';
+
+/** The names are escaped, because those in a SQL_ASCII database may be invalid in any encoding. */
+export const TABLE_FILES_SQL = `
+select c.oid::text, relfilenode::text as file,
+       encode(convert_to(format('%I.%I', nspname, relname), 'SQL_ASCII'), 'escape') as name
+  from pg_class c join pg_namespace n on n.oid = relnamespace
+ where relkind = 'r' and relpersistence <> 't' and c.oid >= 16384`;
+
+/** pg_dump would use `client_encoding`, which may change or fail to represent some values. */
+const ENCODING_SQL = "select '--encoding=' || current_setting('server_encoding') as argument";
+const MAX_ATTEMPTS = 5;
+
+export interface DumpGuard {
+  /** Aborted if the check fails. */
+  readonly signal: AbortSignal;
+  /** Call this as soon as pg_dump holds its locks. It checks only once, and never rejects. */
+  readonly check: () => Promise<void>;
+}
+
+class RewrittenTablesError extends OperatingError {
+  constructor(names: readonly string[]) {
+    const list = formatNameList({ count: names.length, names: names.slice(0, MAX_LISTED_NAMES) });
+    const message = `the dump could lack the rows of tables that were truncated or rewritten while it was starting (${list}). Try again after the job or migration that changes them`;
+    super('transient', 'ProgramFailed', message);
+  }
+}
+
+export async function guardDump(
+  signal: AbortSignal,
+  findRewritten: () => Promise<readonly string[]>,
+  run: (guard: DumpGuard) => Promise<unknown>,
+): Promise<void> {
+  const failed = new AbortController();
+  let checked: Promise<void> | undefined;
+  const check = async (): Promise<void> =>
+    await (checked ??= findRewritten().then(
+      (names) => (names.length > 0 ? failed.abort(new RewrittenTablesError(names)) : undefined),
+      (error: unknown) => failed.abort(error),
+    ));
+  await run({ signal: AbortSignal.any([signal, failed.signal]), check })
+    .then(check)
+    .finally(() => failed.signal.throwIfAborted());
+}
+
+/** Options for `pg_dump --verbose`, which reads the functions after it has locked the tables. */
+export const watchVerboseDump = (
+  { signal, check }: DumpGuard,
+  onLine?: (line: string) => void,
+): Pick<ProgramOptions, 'signal' | 'omitted' | 'onLine'> => ({
+  signal,
+  omitted: /^pg_dump: (?!error|detail|hint)/,
+  onLine: (line) => {
+    if (line === 'pg_dump: reading user-defined functions') void check();
+    onLine?.(line);
+  },
+});
+
+export interface LocalDump {
+  readonly address: LocalPostgresAddress;
+  readonly signal: AbortSignal;
+  /** Lists the tables of a partial dump. This is slow, so only a repeated attempt uses it. */
+  readonly listSelectedOids?: (() => Promise<readonly string[]>) | undefined;
+}
+
+/** Repeats `run` until no table is rewritten while it starts. */
+export async function dumpLocalDatabase(
+  { address, signal, listSelectedOids }: LocalDump,
+  run: (guard: DumpGuard, dumpArguments: readonly string[]) => Promise<unknown>,
+): Promise<void> {
+  const query = async <Row extends object>(sql: string): Promise<readonly Row[]> =>
+    await withLocalConnection(address, async (connection) => await queryRows<Row>(connection, sql));
+  const encoding = (await query<{ argument: string }>(ENCODING_SQL)).map((row) => row.argument);
+  for (let attempt = 1; ; attempt += 1) {
+    const before = await query<TableFile>(TABLE_FILES_SQL);
+    const selected = attempt === 1 ? undefined : await listSelectedOids?.();
+    const findRewritten = async (): Promise<readonly string[]> =>
+      listRewrittenTables(before, await query<TableFile>(TABLE_FILES_SQL), selected);
+    try {
+      await guardDump(signal, findRewritten, async (guard) => await run(guard, encoding));
+      return;
+    } catch (error) {
+      if (!(error instanceof RewrittenTablesError) || attempt === MAX_ATTEMPTS) throw error;
+    }
+  }
+}
