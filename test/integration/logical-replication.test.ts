@@ -1,10 +1,12 @@
 /** Tests the spec's publications and subscriptions with two PostgreSQL servers. */
+import { execFileSync } from 'node:child_process';
 import {
   appendFileSync,
   mkdtempSync,
   chownSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   writeFileSync,
 } from 'node:fs';
@@ -350,7 +352,29 @@ describe('declared publications and subscriptions', function () {
         await settle();
       },
     };
+    const restartPublisher = async (change: () => unknown): Promise<void> => {
+      process.kill(publisher.postmasterPid, 'SIGINT');
+      await publisher.gone();
+      change();
+      await publisher.start();
+    };
     const RISKY: Record<string, () => unknown> = {
+      'revert to a disk snapshot': async () => {
+        const { directory } = publisher;
+        await restartPublisher(() => execFileSync('cp', ['-a', directory, `${directory}.old`]));
+        publisher.sql('select pg_switch_wal()');
+        write();
+        await settle();
+        await restartPublisher(() => {
+          rmSync(directory, { recursive: true });
+          renameSync(`${directory}.old`, directory);
+        });
+        write();
+        await check();
+        publisher.sql('select pg_switch_wal()');
+        write();
+        publisher.sql('select pg_switch_wal()');
+      },
       'recreate the table': () => publisher.sql(`drop table edited.item; ${CREATE}`),
       'unpublish the table': async () => await declare({ tables: ['edited.marker'] }),
       'rename the publication': async () => {
@@ -416,6 +440,37 @@ describe('declared publications and subscriptions', function () {
           );
         }
       }
+    });
+
+    it('skip no change if they leave one of two publications while they are behind', async () => {
+      await start();
+      const first = publication({ name, ...form });
+      await publish(first, publication({ name: 'next', tables: ['edited.marker'] }));
+      await eventually(async () => {
+        await subscribe({ ...sales, publications: ['first', 'next'] });
+        expect(subscriber.sql('select subpublications from pg_subscription')).to.include('next');
+      });
+      const conflict = serial + 1;
+      subscriber.sql(`insert into edited.item values (${conflict})`);
+      write();
+      write();
+      name = 'next';
+      await publish(first, publication({ name, ...form }));
+      await check();
+      subscriber.sql(`delete from edited.item where id = ${conflict}`);
+      expect(await settle()).to.equal(null);
+      expect(rowsOf(subscriber, 'edited.item')).to.equal(rowsOf(publisher, 'edited.item'));
+    });
+
+    it('report a publisher that counts them as a synchronous standby', async () => {
+      await start();
+      const setNames = (names: string): void => {
+        publisher.sql(`alter system set synchronous_standby_names = '${names}'`);
+        publisher.sql('select pg_reload_conf()');
+      };
+      setNames('*');
+      const problem = await settle().finally(() => setNames(''));
+      expect(problem).to.include('Replace * in synchronous_standby_names');
     });
 
     it('do not duplicate rows when they are declared again, whatever the key', async () => {

@@ -1,6 +1,13 @@
 /** Maintains the record from which `core/postgres/publication-gaps.ts` detects skipped changes. */
-import { checkPublicationGaps, type SubscribedTables } from '../../core/postgres/publication-gaps';
-import { type ObservedPublisher } from '../../core/postgres/subscriptions';
+import {
+  checkPublicationGaps,
+  isPublisherRolledBack,
+  type SubscribedTables,
+} from '../../core/postgres/publication-gaps';
+import {
+  type ObservedPublisher,
+  type ObservedSubscription,
+} from '../../core/postgres/subscriptions';
 import { type LocalConnection } from './local-connection';
 import { queryRows } from './statement-runner';
 
@@ -17,11 +24,16 @@ select subname as name, datname as database, array_to_json(subpublications) as p
 export async function findPublicationGaps(
   connection: LocalConnection,
   name: string,
-  { memberships = [] }: ObservedPublisher,
+  publisher: ObservedPublisher,
+  observed: ObservedSubscription | undefined,
 ): Promise<string | null> {
   const [subscription] = await queryRows<SubscribedTables>(connection, SUBSCRIBED_TABLES, [name]);
   if (subscription === undefined) return null;
-  const { statements, problem } = checkPublicationGaps(subscription, memberships);
+  const { statements, problem } = checkPublicationGaps(
+    subscription,
+    publisher.memberships ?? [],
+    isPublisherRolledBack(observed, publisher),
+  );
   for (const statement of statements) await queryRows(connection, statement);
   return problem;
 }

@@ -96,6 +96,8 @@ function buildQuery(publications: readonly string[], slot: string): string {
 select json_build_object(
   'version', current_setting('server_version_num')::int,
   'startedAt', extract(epoch from pg_postmaster_start_time())::text,
+  'walBytes', pg_wal_lsn_diff(pg_current_wal_lsn(), '0/0'),
+  'synchronousStandbyNames', current_setting('synchronous_standby_names'),
   'publications', (select coalesce(json_agg(pubname), '[]') from pg_publication where pubname in (${names})),
   'tables', (
     select coalesce(json_agg(distinct jsonb_build_object('schema', schemaname, 'table', tablename)), '[]')

@@ -5,6 +5,7 @@ import { errorMessage } from '../../core/errors';
 import {
   buildDropSubscriptionStatements,
   describePostponedSwitch,
+  describeSynchronousRisk,
   describeUnmanagedSubscription,
   renderPublisherConninfo,
   detectSubscriptionStall,
@@ -38,6 +39,8 @@ const SUBSCRIPTIONS = `
 select s.oid, subname as name, datname as database, array_to_json(subpublications) as publications,
        subslotname as slot, subconninfo as connection, subenabled as "isEnabled",
        subsynccommit as "synchronousCommit",
+       coalesce((select remote_lsn - '0/0' from pg_replication_origin_status
+                  where external_id = 'pg_' || s.oid), 0)::float8 as "appliedBytes",
        exists (select from pg_stat_subscription w
                 where w.subid = s.oid and pid is not null and relid is null) as "hasWorker",
        coalesce((select apply_error_count + coalesce(to_json(e) ->> 'sync_error_count',
@@ -334,13 +337,14 @@ async function applySubscriptionChange(
     const [tables = NO_TABLES] = await queryRows<SubscriberTableState>(connection, TABLES, values);
     const change = planSubscriptionChange(wanted, observed, { publisher, tables, majorVersion });
     await runStatements(connection, change.statements, done);
-    const gaps = await findPublicationGaps(connection, wanted.name, publisher);
+    const gaps = await findPublicationGaps(connection, wanted.name, publisher, observed);
     const stall =
       observed === undefined ? null : detectSubscriptionStall(observed, { publisher, recentError });
     const lag = publisher.slot === null ? {} : { lagBytes: publisher.slot.lagBytes };
     // A transient stall is hidden for a while, and must not hide a gap.
     const certain = gaps === null ? {} : { mayBeTransient: false };
-    return { ...(stall ?? { problem: change.problem ?? gaps }), ...certain, tables, ...lag };
+    const problem = change.problem ?? gaps ?? describeSynchronousRisk(publisher);
+    return { ...(stall ?? { problem }), ...certain, tables, ...lag };
   });
 }
 

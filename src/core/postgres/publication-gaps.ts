@@ -6,7 +6,11 @@
 import { formatNameList, MAX_LISTED_NAMES } from './contents';
 import { quoteSqlIdentifier, quoteSqlLiteral } from './declared';
 import { formatTableName, type PublicationMembership, type TableName } from './publications';
-import { formatResyncHint } from './subscriptions';
+import {
+  formatResyncHint,
+  type ObservedPublisher,
+  type ObservedSubscription,
+} from './subscriptions';
 
 type Evidence = Omit<PublicationMembership, keyof TableName>;
 
@@ -25,10 +29,20 @@ export interface SubscribedTables {
 /** The record is the last line of the comment, after any text from a user. */
 const RECORD = /\n?pgswarm\.published=(\{.*\})$/;
 
+/**
+ * A publisher that returns from a disk snapshot keeps its slot, and skips all changes until its WAL
+ * reaches the subscriber's position. The subscription must have been observed first.
+ */
+export const isPublisherRolledBack = (
+  observed: ObservedSubscription | undefined,
+  { slot, walBytes = Infinity }: ObservedPublisher,
+): boolean => slot !== null && (observed?.appliedBytes ?? 0) > walBytes;
+
 /** `memberships` covers all publications, because the subscription may just have left one. */
 export function checkPublicationGaps(
   subscription: SubscribedTables,
   memberships: readonly PublicationMembership[],
+  isRolledBack: boolean,
 ): { readonly statements: readonly string[]; readonly problem: string | null } {
   const { name, publications, tables } = subscription;
   const comment = subscription.comment ?? '';
@@ -44,6 +58,7 @@ export function checkPublicationGaps(
     if (current.length === 0 && before[table.oid] === undefined) continue;
     const lasting = (before[table.oid] ?? current).filter(
       (old) =>
+        !isRolledBack &&
         current.every(({ relation }) => relation === old.relation) &&
         byRelation.get(old.relation)?.some((each) => continues(old, each)) === true,
     );
@@ -83,5 +98,5 @@ function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): ReadonlyMa
 function describeGaps({ name, database }: SubscribedTables, gaps: readonly string[]): string {
   const subject = `SUBSCRIPTION ${quoteSqlIdentifier(name)}`;
   const tables = formatNameList({ count: gaps.length, names: gaps.slice(0, MAX_LISTED_NAMES) });
-  return `changes may be missing from ${tables}, because the publisher replaced these tables or did not publish them for a time. To resynchronize the subscription, connect to database ${database}, run \`ALTER ${subject} DISABLE\`, ${formatResyncHint(`DROP ${subject}`)}. If the rows already match, run \`COMMENT ON ${subject} IS NULL\` instead`;
+  return `changes may be missing from ${tables}, because the publisher was rolled back, replaced these tables or did not publish them for a time. To resynchronize the subscription, connect to database ${database}, run \`ALTER ${subject} DISABLE\`, ${formatResyncHint(`DROP ${subject}`)}. If the rows already match, run \`COMMENT ON ${subject} IS NULL\` instead`;
 }

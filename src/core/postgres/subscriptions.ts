@@ -44,6 +44,8 @@ export interface ObservedSubscription {
   readonly synchronousCommit: string;
   /** The error count since the last statistics reset. */
   readonly errors: number;
+  /** The publisher's WAL position of the last applied transaction. */
+  readonly appliedBytes?: number;
 }
 
 /** The state observed on the publisher. */
@@ -60,6 +62,9 @@ export interface ObservedPublisher {
   readonly tables: readonly TableName[];
   /** The tables whose row-level security policies apply to the subscription's role. */
   readonly restricted?: readonly TableName[];
+  /** The current WAL position. */
+  readonly walBytes?: number;
+  readonly synchronousStandbyNames?: string;
   readonly memberships?: readonly PublicationMembership[];
   readonly slot: {
     readonly isActive: boolean;
@@ -169,9 +174,10 @@ export function findSwitchPosition(
   observed: ObservedSubscription,
   { slot, publications }: ObservedPublisher,
 ): number | null {
-  const isAdding = desired.publications.some((name) => !observed.publications.includes(name));
+  // A remaining publication may have taken over a table only recently.
+  const isChanging = !hasSameElements(desired.publications, observed.publications);
   const isPossible = hasSameElements(desired.publications, publications);
-  if (!isAdding || !isPossible || slot === null || slot.isLost) return null;
+  if (!isChanging || !isPossible || slot === null || slot.isLost) return null;
   return (slot.confirmedBytes ?? 0) + slot.lagBytes;
 }
 
@@ -188,6 +194,11 @@ export const describePostponedSwitch = (
   cause: string | null,
 ): string =>
   `the subscription keeps its publications until it has caught up, because newer ones could skip changes${cause === null ? '' : ` (${cause})`}. To accept that risk, run: ALTER SUBSCRIPTION ${quoteSqlIdentifier(desired.name)} SET PUBLICATION ${formatPublications(desired)} WITH (refresh = false)`;
+
+export const describeSynchronousRisk = (publisher: ObservedPublisher): string | null =>
+  publisher.synchronousStandbyNames?.includes('*') === true
+    ? "the publisher counts the subscription as a synchronous standby, so a failover of the publisher could lose commits. Replace * in synchronous_standby_names with the standbys' names"
+    : null;
 
 /** Returns why the initial copy cannot start, or null if it can. */
 function tablesProblem(
