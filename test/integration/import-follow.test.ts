@@ -277,6 +277,59 @@ describe('a followed import', function () {
     expect(result).to.include('replace * in synchronous_standby_names');
   });
 
+  it('reports a source that starts to count it as a synchronous standby', async () => {
+    expect(await server.copy(source.uri('shop'), { follow: true })).to.equal('copied');
+    await source.sql("alter system set synchronous_standby_names = '*'");
+    await source.sql('select pg_reload_conf()');
+    const { message } = await server.order({ kind: 'follow' }, ['following', 'failed']);
+    expect(message).to.include('replace * in synchronous_standby_names');
+  });
+
+  it('keeps its newer rows if the source is rolled back with its slots', async () => {
+    expect(await server.copy(source.uri('shop'), { follow: true })).to.equal('copied');
+    const rollBack = await source.snapshot();
+    await server.order({ kind: 'follow' }, ['following']);
+    await source.sql(WRITE, 'shop');
+    await eventually(async () => expect(await server.sql('table total')).to.equal('1'));
+    await rollBack();
+    // The source's WAL position no longer shows the rollback.
+    await source.sql('select txid_current(), pg_switch_wal()');
+    for (const { message } of [await cutOver(), await cutOver()]) {
+      expect(await server.sql('select count(*) from orders'), message).to.equal('1');
+      expect(message).to.match(/was rolled back.* --accept-data-loss/);
+    }
+  });
+
+  it('copies updates of old rows that violate a NOT VALID domain constraint', async () => {
+    await source.sql(
+      `set role shop; create domain code as int; create table coded (id int primary key, c code[]);
+       insert into coded values (1, '{0}'); alter domain code add check (value > 0) not valid`,
+      'shop',
+    );
+    await copyAndFollow();
+    await source.sql('update coded set id = 2', 'shop');
+    const { state, message } = await cutOver();
+    expect(state, message).to.equal('drained');
+    expect(await server.sql('table coded')).to.equal('2|{0}');
+  });
+
+  // A user can force the promotion of a standby that lacks the cutover.
+  for (const time of ['during', 'after']) {
+    it(`enforces foreign keys in older data that is opened ${time} the cleanup`, async () => {
+      await source.sql('set role shop; create table line (id bigint references orders)', 'shop');
+      await copyAndFollow();
+      await source.sql('truncate orders, line; insert into orders values (7)', 'shop');
+      await eventually(async () => expect(await server.sql('select id from orders')).to.equal('7'));
+      await source.stop();
+      if (time === 'after') server.withdrawOrder();
+      else await server.order({ kind: 'finish', isForced: true }, ['complete']);
+      const violation = 'begin; insert into line values (7); delete from orders; rollback';
+      await eventually(async () =>
+        expect(await server.sql(violation).catch(String)).to.include('violates foreign key'),
+      );
+    });
+  }
+
   it('says how to keep the copy if the source has lost its data', async () => {
     expect(await server.copy(source.uri('shop'), { follow: true })).to.equal('copied');
     await source.sql('drop database shop with (force)');

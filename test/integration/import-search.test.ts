@@ -114,7 +114,9 @@ const CONSTRAINTS = [
    alter domain @_code add check (value > 0) not valid`,
 ];
 const FIXED_TABLES = `create table root (id int primary key, cents int); insert into root values (1, 1);
-  create table gate (n int); create table progress (n int primary key)`;
+  create table gate (n int); create table progress (n int primary key);
+  create domain code as int; create table coded (id int primary key, c code); insert into coded values (1, 0);
+  alter domain code add check (value > 0) not valid`;
 const PASSWORD = "password 'first'";
 const terminate = (type: string): string =>
   `select pg_terminate_backend(pid) from pg_stat_activity where usename = 'mover' and backend_type = '${type}'`;
@@ -123,6 +125,7 @@ const EVENTS: readonly (readonly [event: string, undo?: string])[] = [
   ['truncate root cascade; insert into root values (1, 1)'],
   ['alter table root alter cents type int using cents * 100'],
   ['vacuum full @'],
+  ['update coded set id = id + 1'],
   ["select setval('@_id_seq', nextval('@_id_seq') + 100, false)"],
   ['create table later as select 1', 'drop table later'],
   ['create index later on @ (id)', 'drop index later'],
@@ -138,6 +141,7 @@ const TIMED_EVENTS = EVENTS.flatMap(([event, undo = '']) =>
 const STATE = [
   ...CONTENTS,
   'table root',
+  'table coded',
   `select relname, relhastriggers, relchecks from pg_class
     where relnamespace = 'public'::regnamespace order by 1`,
   `select conname, convalidated from pg_constraint
@@ -223,6 +227,36 @@ describe('a followed import of a random schema', function () {
       }
     });
   }
+
+  it('accepts no plain copy of a table that was rewritten after the snapshot', async () => {
+    await source.sql('create table item as select 1 as id', 'shop');
+    const [migration, gate] = [await source.connect('shop'), await source.connect('shop')];
+    const awaitWaiting = async (count: number): Promise<unknown> =>
+      await eventually(async () =>
+        expect(await source.sql('select count(*) from pg_locks where not granted')).to.equal(
+          `${count}`,
+        ),
+      );
+    await source.sql('alter table item add primary key (id)', 'shop');
+    // The migration queues behind the dump of the schema, so it precedes the dump of the rows.
+    await gate.query('begin; lock item');
+    const result = server.copy(source.uri('admin'));
+    await awaitWaiting(1);
+    const altered = migration.query('begin; truncate item; insert into item values (1)');
+    await awaitWaiting(2);
+    await gate.query('commit');
+    await altered;
+    await awaitWaiting(1);
+    await migration.query('commit');
+    if ((await result) !== 'copied') {
+      expect(await result)
+        .to.include('public.item')
+        .and.include('rewritten');
+      expect(await server.copy(source.uri('admin'))).to.equal('copied');
+    }
+    await server.order({ kind: 'follow' }, ['complete']);
+    expect(await server.sql('table item')).to.equal('1');
+  });
 
   let attempts = 0;
   const follow = async (): Promise<void> => {

@@ -77,6 +77,12 @@ export function chooseControlDatabase({ connectable, databases }: InspectedSourc
   return ['postgres', 'template1', ...others].find((name) => others.includes(name)) ?? null;
 }
 
+export const findSynchronousObstacles = (server: SourceServer): readonly string[] =>
+  when(
+    server.synchronousStandbyNames.includes('*'),
+    "the source would count the import as a synchronous standby, so a failover of the source could lose commits; replace * in synchronous_standby_names with the standbys' names",
+  );
+
 export function findFollowObstacles(
   source: InspectedSource,
   { parameters, majorVersion }: ImportTarget,
@@ -95,10 +101,7 @@ export function findFollowObstacles(
       server.walLevel !== 'logical',
       'following requires wal_level = logical on the source, which takes a restart',
     ),
-    ...when(
-      server.synchronousStandbyNames.includes('*'),
-      "the source would count the import as a synchronous standby, so a failover of the source could lose commits; replace * in synchronous_standby_names with the standbys' names",
-    ),
+    ...findSynchronousObstacles(server),
     ...when(
       server.freeSlots < count,
       `following requires ${count} free replication slots on the source; raise max_replication_slots`,
@@ -130,6 +133,7 @@ export interface FollowedVersions {
 export const canFollow = (table: SourceTable, { source, target }: FollowedVersions): boolean =>
   table.hasReplicaIdentity &&
   !table.isUnlogged &&
+  !table.hasUnvalidatedDomain &&
   !table.hasIncomparableIdentity &&
   !(table.forcesRowSecurity && table.hasOwnerWithViews) &&
   !(table.hasGeneratedIdentity && source >= 180_000) &&

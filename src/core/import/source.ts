@@ -96,6 +96,8 @@ export interface SourceTable {
   readonly hasIndexFunctions: boolean;
   /** Whether inserting a row can call a function that belongs to no extension. */
   readonly callsUserFunctions: boolean;
+  /** Whether old rows may violate a domain's constraint. An apply worker would reject their updates. */
+  readonly hasUnvalidatedDomain: boolean;
 }
 
 export interface Exclusions {

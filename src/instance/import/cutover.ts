@@ -16,7 +16,11 @@ import {
 } from '../../adapters/postgres/import/checksums';
 import { closeSource, lockFenceForCutover } from '../../adapters/postgres/import/fence';
 import { inspectDatabase, readRoles, readServer } from '../../adapters/postgres/import/inspect';
-import { assertPrimary, waitUntilApplied } from '../../adapters/postgres/import/replication';
+import {
+  assertPrimary,
+  isSourceRolledBack,
+  waitUntilApplied,
+} from '../../adapters/postgres/import/replication';
 import { type SessionFactory, type SqlSession } from '../../adapters/postgres/import/session';
 import {
   buildRefreshSql,
@@ -75,6 +79,9 @@ const IMPORT_AGAIN = 'cancel the import, delete the cluster with its volumes, an
 export const DIFFERENCE_HINT = `${LOST_SOURCE_HINT}. If the source is intact and you cannot undo the difference, ${IMPORT_AGAIN}`;
 export const RESTART_HINT = `${LOST_SOURCE_HINT}. If the source is intact, ${IMPORT_AGAIN}`;
 
+export const describeRollback = (database: string): string =>
+  `database ${database} was rolled back on the source, so the copy has transactions that the source lacks`;
+
 /** Verifies the copy, and copies whatever does not have to wait until the source is closed. */
 export async function prepareCutover(
   context: SourceContext,
@@ -116,6 +123,9 @@ async function verifyDatabase(
   const { versionNumber } = await readServer(source);
   for (const session of [source, reader, target]) await matchFloatFormat(session, versionNumber);
   assertUnchanged(database, await readFingerprint(source, database.excluded));
+  if (await isSourceRolledBack(source, target, database.name)) {
+    throw new OperatingError('refused', 'ImportDiffers', describeRollback(database.database));
+  }
   const hash = await chooseRowHash(source, target);
   const all = await source.query<ComparedTable>(TABLES_SQL, [database.excluded ?? NO_EXCLUSIONS]);
   const rows = await source.query<{ name: string }>(PUBLISHED_TABLES_SQL, [database.name]);

@@ -21,9 +21,10 @@ import {
   restoreTableOptions,
   suspendReferenceChecks,
 } from '../../adapters/postgres/import/suspended-options';
-import { type SqlSession } from '../../adapters/postgres/import/session';
+import { SessionFactory, type SqlSession } from '../../adapters/postgres/import/session';
 import { type ImportReport } from '../../core/import/types';
 import { RESTART_HINT, type SourceContext } from './cutover';
+import { readImportManifest } from './manifest';
 
 export type ImportProgress = Omit<ImportReport, 'notes' | 'order'>;
 export type TargetContext = Omit<SourceContext, 'address' | 'getRecentError'>;
@@ -138,9 +139,10 @@ async function detachSubscriptions({ sessions, machine, followed }: TargetContex
   }
 }
 
-/** Removes the subscriptions and the markers after a cutover. It does not need the source. */
-export async function removeSubscriptions(context: TargetContext): Promise<void> {
-  const { sessions, machine, followed } = context;
+async function inSubscribedDatabases(
+  { sessions, machine, followed }: TargetContext,
+  work: (target: SqlSession, name: string) => Promise<void>,
+): Promise<void> {
   const admin = await sessions.openTarget(machine, 'template1');
   const subscribed: FollowedDatabase[] = [];
   for (const each of followed.databases) {
@@ -150,11 +152,31 @@ export async function removeSubscriptions(context: TargetContext): Promise<void>
   // Clients are waiting, so several databases are handled at once.
   await forEachConcurrently(subscribed, async ({ database, name }) => {
     const target = await sessions.openTarget(machine, database);
+    await work(target, name);
+    target.close();
+  });
+}
+
+/** Removes the subscriptions and the markers after a cutover. It does not need the source. */
+export async function removeSubscriptions(context: TargetContext): Promise<void> {
+  await inSubscribedDatabases(context, async (target, name) => {
     await detachSubscription(target, name);
     await revertReplicaIdentities(target, name);
     await restoreTableOptions(target, name);
     await target.query(`drop schema if exists ${name} cascade; drop subscription ${name}`);
-    target.close();
+  });
+}
+
+/** A standby that missed the end of an import can still be promoted, and then receives no order. */
+export async function restoreLeftoverOptions(
+  directory: string,
+  machine: TargetContext['machine'],
+  signal: AbortSignal,
+): Promise<void> {
+  const { followed } = await readImportManifest(directory);
+  if (followed === undefined) return;
+  await SessionFactory.use(signal, async (sessions) => {
+    await inSubscribedDatabases({ sessions, machine, followed }, restoreTableOptions);
   });
 }
 

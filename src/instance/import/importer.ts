@@ -34,6 +34,7 @@ import {
   hasImportObjects,
   openControlSession,
   removeSubscriptions,
+  restoreLeftoverOptions,
   type ImportProgress,
   type TargetContext,
 } from './following';
@@ -112,6 +113,8 @@ export class Importer implements InstanceComponent {
   #finalCheck: 'closed' | 'reopened' | null = null;
   /** Whether the data shows the cutover, so that no later primary can revert it. */
   #isCutOver = false;
+  /** Null unless this is an open primary without an order. */
+  #leftoverCheck: { isDue: boolean } | null = null;
 
   constructor(options: ImporterOptions) {
     this.#options = options;
@@ -119,7 +122,7 @@ export class Importer implements InstanceComponent {
       name: 'import',
       intervalMs: CHECK_INTERVAL_MS,
       maxBackoffMs: CHECK_INTERVAL_MS,
-      isEnabled: () => this.#order !== null,
+      isEnabled: () => this.#order !== null || this.#leftoverCheck?.isDue === true,
       run: async (run) => await this.#run(run),
     });
   }
@@ -148,6 +151,12 @@ export class Importer implements InstanceComponent {
     this.#isSynchronous = assignment.isImportSynchronous === true;
     const isPrimary = assignment.task.kind === 'primary' && postgres.state === 'primary';
     const order = isPrimary ? (assignment.import ?? null) : null;
+    if (!isPrimary || order !== null || assignment.settings.isClosed === true) {
+      this.#leftoverCheck = null;
+    } else if (this.#leftoverCheck === null) {
+      this.#leftoverCheck = { isDue: true };
+      this.#worker.wake();
+    }
     // A slow status query must not interrupt a long verification.
     if (
       isSameOrder(this.#order, order) ||
@@ -223,7 +232,12 @@ export class Importer implements InstanceComponent {
   }
 
   async #run({ signal, progress }: WorkerRunContext): Promise<void> {
-    const order = this.#order;
+    const [order, check] = [this.#order, this.#leftoverCheck];
+    if (check?.isDue === true) {
+      const { environment, machine } = this.#options;
+      await restoreLeftoverOptions(dataDirectory(environment.dataVolume), machine, signal);
+      check.isDue = false;
+    }
     if (order === null) return;
     if (order.kind === 'cutover' && order.id === this.#attemptedCutover) {
       const isReported = this.#report?.state === 'failed';

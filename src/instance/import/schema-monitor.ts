@@ -1,6 +1,9 @@
-/** Detects schema changes on a followed source, so that they do not first appear at the cutover. */
+/** Detects harmful changes on a followed source, so that they do not first appear at the cutover. */
 import { listChanges, readFingerprint } from '../../adapters/postgres/import/checksums';
-import { DIFFERENCE_HINT, type SourceContext } from './cutover';
+import { readServer } from '../../adapters/postgres/import/inspect';
+import { isSourceRolledBack } from '../../adapters/postgres/import/replication';
+import { findSynchronousObstacles } from '../../core/import/obstacles';
+import { describeRollback, DIFFERENCE_HINT, type SourceContext } from './cutover';
 
 const MIN_INTERVAL_MS = 30_000;
 /** Limits the checks to 2% of the time, because the source is a production server. */
@@ -24,14 +27,25 @@ export class SchemaMonitor {
 async function describeChanges({
   sessions,
   address,
+  machine,
   followed,
 }: SourceContext): Promise<string | null> {
-  for (const { database, fingerprint, excluded } of followed.databases) {
+  const problems: string[] = [];
+  for (const { database, name, fingerprint, excluded } of followed.databases) {
     const source = await sessions.openSource(address, database);
+    const target = await sessions.openTarget(machine, database);
     const changes = listChanges(fingerprint, await readFingerprint(source, excluded));
+    if (changes.length > 0) {
+      problems.push(
+        `database ${database} has changes that logical replication does not carry (${changes.join('; ')}). ${DIFFERENCE_HINT}`,
+      );
+    }
+    if (await isSourceRolledBack(source, target, name)) {
+      problems.unshift(`${describeRollback(database)}. ${DIFFERENCE_HINT}`);
+    }
+    problems.push(...findSynchronousObstacles(await readServer(source)));
     source.close();
-    if (changes.length === 0) continue;
-    return `database ${database} has changes that logical replication does not carry (${changes.join('; ')}). ${DIFFERENCE_HINT}`;
+    target.close();
   }
-  return null;
+  return problems[0] ?? null;
 }

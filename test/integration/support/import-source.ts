@@ -4,7 +4,7 @@
  */
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { appendFileSync, chownSync, mkdirSync, writeFileSync } from 'node:fs';
+import { appendFileSync, chownSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Client } from 'pg';
 import { eventually } from '../../support/eventually';
@@ -15,7 +15,9 @@ export const SOURCE_PASSWORD = "p@ss:w\\o'rd/#";
 
 export class ImportSource {
   readonly port: number;
-  readonly #postgres: ChildProcess;
+  readonly #directory: string;
+  readonly #spawn: () => ChildProcess;
+  #postgres: ChildProcess;
 
   static async start(
     directory: string,
@@ -35,14 +37,18 @@ wal_level = logical\nmax_prepared_transactions = 2\nwork_mem = 7MB\nfsync = off\
     );
     const hba = 'host all admin 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 md5\n';
     writeFileSync(join(directory, 'pg_hba.conf'), hba);
-    const source = new ImportSource(port, spawn(join(bin, 'postgres'), ['-D', directory], options));
+    const source = new ImportSource(port, directory, () =>
+      spawn(join(bin, 'postgres'), ['-D', directory], options),
+    );
     await eventually(async () => await source.sql('select'));
     return source;
   }
 
-  private constructor(port: number, postgres: ChildProcess) {
+  private constructor(port: number, directory: string, start: () => ChildProcess) {
     this.port = port;
-    this.#postgres = postgres;
+    this.#directory = directory;
+    this.#spawn = start;
+    this.#postgres = start();
   }
 
   uri(user: string, password = SOURCE_PASSWORD): string {
@@ -74,6 +80,24 @@ wal_level = logical\nmax_prepared_transactions = 2\nwork_mem = 7MB\nfsync = off\
     } finally {
       await client.end();
     }
+  }
+
+  /** Copies the files as a disk snapshot would, and returns a function that reverts to them. */
+  async snapshot(): Promise<() => Promise<void>> {
+    const copy = `${this.#directory}.snapshot`;
+    await this.#whileStopped(() => execFileSync('cp', ['-a', this.#directory, copy]));
+    return async () =>
+      await this.#whileStopped(() => {
+        rmSync(this.#directory, { recursive: true });
+        renameSync(copy, this.#directory);
+      });
+  }
+
+  async #whileStopped(change: () => unknown): Promise<void> {
+    await this.stop();
+    change();
+    this.#postgres = this.#spawn();
+    await eventually(async () => await this.sql('select'));
   }
 
   async stop(): Promise<void> {

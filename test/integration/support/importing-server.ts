@@ -91,6 +91,11 @@ export class ImportingServer {
     return report.import!;
   }
 
+  /** Assigns what a primary receives after the import has ended. */
+  withdrawOrder(): void {
+    this.leader.assign(this.name, PRIMARY, { settings: this.settings });
+  }
+
   async sql(text: string, database = 'shop'): Promise<string> {
     return await this.instance.sql(text, { database });
   }

@@ -24,8 +24,27 @@ export function replicationObjectName(cluster: string, database: string): string
 export async function createMarker(source: SqlSession, name: string): Promise<void> {
   await source.query(`
     create schema ${name};
-    create table ${name}.marker (id int primary key, token text not null);
+    create table ${name}.marker (id int primary key, token text not null, checks int not null default 0);
     insert into ${name}.marker values (1, '')`);
+}
+
+/**
+ * Detects a source that has returned to an earlier state with its slot, as from a disk snapshot. Each
+ * call increments a replicated counter, unless the copy's is already higher. Unlike a WAL position,
+ * the counter of such a source therefore never catches up. Markers before version 0.5.0 have none.
+ */
+export async function isSourceRolledBack(
+  source: SqlSession,
+  target: SqlSession,
+  name: string,
+): Promise<boolean> {
+  const { checks } = await target.one<{ checks?: number }>(`table ${name}.marker`);
+  if (checks === undefined) return false;
+  const updated = await source.query(
+    `update ${name}.marker set checks = checks + 1 where checks >= $1 returning id`,
+    [checks],
+  );
+  return updated.length === 0;
 }
 
 /** Lists the tables explicitly, so that a new table without a primary key can still be updated. */

@@ -163,6 +163,18 @@ const HAS_INDEX_FUNCTIONS = `c.oid in (
   select indrelid from pg_index where indexrelid in ${dependentsOf('pg_class', CODE)}
   union select stxrelid from pg_statistic_ext where oid in ${dependentsOf('pg_statistic_ext', CODE)})`;
 
+/** Whether table `c` contains a domain with a matching constraint, even inside a different type. */
+const usesDomainConstraint = (condition: string): string => `c.reltype in (
+    with recursive checked (type) as (
+      select contypid from pg_constraint where contypid <> 0 and ${condition}
+      union
+      select around.type from checked, lateral (
+        select oid from pg_type where checked.type in (typbasetype, typelem)
+        union all select reltype from pg_class r join pg_attribute on attrelid = r.oid
+                   where atttypid = checked.type and reltype <> 0
+      ) around (type))
+    select type from checked)`;
+
 /** Before PostgreSQL 15, a generated column's dependencies are recorded for its table. */
 const CALLS_USER_FUNCTIONS = `(c.oid in (
     ${dependentsOf('pg_class', USER_CODE)}
@@ -170,16 +182,7 @@ const CALLS_USER_FUNCTIONS = `(c.oid in (
     union select conrelid from pg_constraint where oid in ${dependentsOf('pg_constraint', USER_CODE)}
     union select adrelid from pg_attrdef f join pg_attribute a on (attrelid, attnum) = (adrelid, adnum)
            where f.oid in ${dependentsOf('pg_attrdef', USER_CODE)} and not (${IS_NOT_GENERATED}))
-  or c.reltype in (
-    with recursive checked (type) as (
-      select contypid from pg_constraint where contypid <> 0 and oid in ${dependentsOf('pg_constraint', USER_CODE)}
-      union
-      select around.type from checked, lateral (
-        select oid from pg_type where checked.type in (typbasetype, typelem)
-        union all select reltype from pg_class r join pg_attribute on attrelid = r.oid
-                   where atttypid = checked.type and reltype <> 0
-      ) around (type))
-    select type from checked))`;
+  or ${usesDomainConstraint(`oid in ${dependentsOf('pg_constraint', USER_CODE)}`)})`;
 
 /** Lists the tables whose rows are copied, largest first. Partitions are listed individually. */
 export const TABLES_SQL = `
@@ -195,6 +198,7 @@ select format('%I.%I', nspname, relname) as name, ${listColumns(IS_NOT_GENERATED
        ${HAS_REPLICA_IDENTITY} as "hasReplicaIdentity",
        case when not ${HAS_REPLICA_IDENTITY} then ${POSSIBLE_IDENTITY} end as "possibleIdentity",
        ${HAS_INDEX_FUNCTIONS} as "hasIndexFunctions", ${CALLS_USER_FUNCTIONS} as "callsUserFunctions",
+       ${usesDomainConstraint('not convalidated')} as "hasUnvalidatedDomain",
        case when relreplident = 'f'
              and not exists (select from pg_index where indrelid = c.oid and indisprimary and indimmediate)
             then ${LACKS_EQUALITY} else false end as "hasIncomparableIdentity",

@@ -20,9 +20,12 @@ export async function suspendTableOptions(target: SqlSession, schema: string): P
 
 /** Can be repeated. Copies from before version 0.4.0 have no list. */
 export async function restoreTableOptions(target: SqlSession, schema: string): Promise<void> {
+  await restoreReferenceChecks(target);
   const table = `${schema}.suspended`;
   const missing = await target.query('select where to_regclass($1) is null', [table]);
-  if (missing.length === 0) await setModes(target, schema, 'mode');
+  if (missing.length > 0) return;
+  await setModes(target, schema, 'mode');
+  await target.query(`drop table ${table}`);
 }
 
 /** Skips the tables and triggers that a user has dropped. `mode` is an SQL expression. */
