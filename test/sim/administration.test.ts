@@ -8,6 +8,7 @@ describe('clusters whose Swarm is being administered', () => {
     [11081, 'complete a promotion on a node that has rejoined with a new ID'],
     [20003, 'start a server whose off-site volume cannot be mounted'],
     [32273, 'keep the synchronous standby on a paused node running during an update'],
+    [40019, 'update the services if no server can start PostgreSQL'],
   ] as const) {
     it(title, async () => {
       const { violation } = await FAMILIES.swarm(seed, { servers: null, trace: null });

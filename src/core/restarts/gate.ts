@@ -24,8 +24,10 @@ import {
   describeBlockedCommits,
   findRestartBlocker,
   isPauseAccepted,
+  listOtherStandbys,
   promotableStandbys,
 } from './rollout';
+import { hasDelayedReplay } from '../replication/delayed';
 import { isFailing } from '../membership/removal';
 import { isChangingNode } from '../membership/placement';
 import { getContractHandshake } from '../failover/contract';
@@ -103,7 +105,8 @@ export function findReplacementBlocker(server: ServerView, view: ClusterView): s
     (state.volumes[name] === undefined && isChangingNode(server, view) && !usesSharedStorage(view));
   if (isStreamingUnobserved(server, view) && !isMoving) return findUpdateBlocker(view, name);
   if (report.problem !== null || isMoving) {
-    return findBusyPeer(server, view, isStartingOrReplaced);
+    const isDispensable = isDown(server, view) || (isMoving && canCommitWithout(server, view));
+    return findBusyPeer(server, view, isDispensable ? isAboutToReturn : isStartingOrReplaced);
   }
   if (server.asPrimary !== null || isReplicatingAsConfigured(server, view)) {
     return findUpdateBlocker(view, name);
@@ -170,6 +173,26 @@ function findBusyPeer(
   const busy = view.servers.find((other) => other !== server && isBusy(other, view));
   return busy === undefined ? null : `${busy.name} is starting or is not running`;
 }
+
+const isDown = (server: ServerView, view: ClusterView): boolean =>
+  server.report?.problem != null && !mayBeWorking(server, view) && !hasUnknownState(server);
+
+const hasUnknownState = ({ report }: ServerView): boolean =>
+  report?.postgres.state === 'unknown' && report.postgres.hasExited !== true;
+
+function canCommitWithout({ name }: ServerView, view: ClusterView): boolean {
+  const { synchronous } = view.spec.replication;
+  if (view.primary?.asPrimary == null || view.primary.name === name) return false;
+  const others = listOtherStandbys(view, name).filter(
+    (each) => isReplicatingAsConfigured(each, view) && !hasDelayedReplay(each.spec),
+  );
+  return synchronous?.durability !== 'required' || others.length >= synchronous.number;
+}
+
+/** A failed peer may never return, or may itself be waiting for an update. */
+const isAboutToReturn = (server: ServerView, view: ClusterView): boolean =>
+  isStartingOrReplaced(server, view) &&
+  (wasServiceRecentlyUpdated(server, view) || !isFailing(server, view));
 
 function isStartingOrReplaced(server: ServerView, view: ClusterView): boolean {
   if (server.service === null) return false;

@@ -41,6 +41,7 @@ const ADMINISTRATION_FAULTS = [CONTAINER_REMOVED, POWER_LOST, ...MISHAPS];
 
 const ROLLING_UPDATE_MS = 90_000;
 const UPDATE_AFTER_MS = 1_000;
+const DIAGNOSIS_MS = 20_000;
 
 const OFF_SITE_VOLUME_LOST: LastingFault = {
   name: 'container killed while the off-site volume cannot be mounted',
@@ -86,12 +87,38 @@ const NODE_MISHAPS: readonly LastingFault[] = [
   },
 ];
 
+const ALL_NEED_UPDATE: LastingFault = {
+  name: 'no server can start PostgreSQL until the memory limit is raised',
+  isMomentary: true,
+  begin: (_, world) => {
+    for (const server of world.nodes.flatMap(({ servers }) => servers)) {
+      const { postgres } = server.volume;
+      postgres.temper.isDiskFull = true;
+      postgres.vanish();
+      server.onUpdated = () => {
+        postgres.temper.isDiskFull = false;
+      };
+    }
+    for (const node of world.nodes) if (node.isPaused) node.fill();
+    const reservations = { cpus: 0, memoryBytes: 0 };
+    world.scheduler.after(DIAGNOSIS_MS, () =>
+      world.changeSpec((spec) => {
+        const limits = { cpus: 0, memoryBytes: (spec.resources?.limits.memoryBytes ?? 0) + 1e9 };
+        return { ...spec, resources: { limits, reservations } };
+      }),
+    );
+    return NO_REPAIR;
+  },
+};
+
 /** Lower seeds keep the faults with which they were recorded. */
 const FIRST_OFF_SITE_SEED = 20_000;
 const FIRST_NODE_MISHAP_SEED = 30_000;
+const FIRST_REPAIRING_UPDATE_SEED = 40_000;
 
 export const listAdministrationFaults = (seed: number): readonly LastingFault[] => [
   ...ADMINISTRATION_FAULTS,
   ...(seed < FIRST_OFF_SITE_SEED ? [] : [OFF_SITE_VOLUME_LOST]),
   ...(seed < FIRST_NODE_MISHAP_SEED ? [] : NODE_MISHAPS),
+  ...(seed < FIRST_REPAIRING_UPDATE_SEED ? [] : [ALL_NEED_UPDATE]),
 ];

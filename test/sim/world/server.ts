@@ -26,6 +26,8 @@ export class SimServer {
   readonly name: string;
   readonly node: SimNode;
   readonly volume: Volume;
+  /** Called when a container starts with a changed service. */
+  onUpdated: (() => void) | null = null;
   readonly #world: World;
   #service: DesiredService | null = null;
   /** The service as it was when the container started. */
@@ -133,6 +135,7 @@ export class SimServer {
       return;
     }
     const manager: { process: SimProcess | null } = { process: null };
+    if (this.#isOutdated) this.onUpdated?.();
     this.#started = service;
     this.#container = new Container({
       cluster: world.cluster,
