@@ -17,7 +17,7 @@ import {
   isHealthyPrimary,
   wasServiceRecentlyUpdated,
 } from '../swarm/drift';
-import { findServerStartObstacle } from '../swarm/start-obstacle';
+import { findServerStartBlocker } from '../swarm/start-obstacle';
 import { pendingRestartParameters } from './pending';
 import { hasBeenRelieved, isSwitchoverRequiredForRestart, nextServerToRestart } from './order';
 import {
@@ -38,7 +38,7 @@ const BRIEF_SILENCE_MS = 60_000;
 /** Returns why an automatic restart of a working server must be postponed, or null. */
 export const findUpdateBlocker = (view: ClusterView, server: string): string | null =>
   findOperationBlocker(view, 'update') ??
-  findServerStartObstacle(server, view) ??
+  findServerStartBlocker(server, view) ??
   findRestartBlocker(view, server) ??
   describeLeavingPeer(view, server);
 
@@ -58,7 +58,7 @@ function describeLeavingPeer({ state, servers }: ClusterView, server: string): s
 /** Returns why the recorded restart may not stop this server now, or null. */
 export const findRecordedRestartBlocker = (view: ClusterView, server: string): string | null =>
   view.state.restart?.rollout === undefined
-    ? (findOperationBlocker(view, 'restart', server) ?? findServerStartObstacle(server, view))
+    ? (findOperationBlocker(view, 'restart', server) ?? findServerStartBlocker(server, view))
     : findUpdateBlocker(view, server);
 
 /** The ID of the restart request that this server should execute now, or null. */
@@ -113,7 +113,7 @@ export function findReplacementBlocker(server: ServerView, view: ClusterView): s
   }
   return (
     findOperationBlocker(view, 'repair') ??
-    findServerStartObstacle(name, view) ??
+    findServerStartBlocker(name, view) ??
     findBusyPeer(server, view, isStartingOrReplaced) ??
     describeProlongedPause(server, view)
   );

@@ -11,6 +11,8 @@ import {
 import { rule, type Rule } from './rule';
 import { isDiskCheckNeeded } from '../storage/archive-disk';
 import { describeMissingFile } from '../swarm/image-requirements';
+import { type DesiredService } from '../steps';
+import { isSettingsCheckFor, listSettingsChecks } from '../swarm/settings-checks';
 
 const nonEmpty = <T>(list: readonly T[]): readonly T[] | null => (list.length === 0 ? null : list);
 
@@ -28,6 +30,7 @@ export const imageCheckRules: readonly Rule[] = [
       const checks = view.desired === null ? [] : (view.swarm?.imageChecks ?? []);
       const isNeeded = (check: ObservedImageCheck): boolean =>
         listNeededImages(view).some((each) => isCheckFor(check, each)) ||
+        listSettingsChecks(view).some((each) => isSettingsCheckFor(check, each)) ||
         isDiskCheckNeeded(check, view);
       return nonEmpty(checks.filter((check) => !isNeeded(check)));
     },
@@ -48,6 +51,21 @@ export const imageCheckRules: readonly Rule[] = [
         kind: 'create-service',
         service: buildImageCheckService(spec.cluster, each),
       })),
+  }),
+  rule<readonly DesiredService[]>({
+    id: 'settings-check-begin',
+    section: 'images',
+    about:
+      'Starts an idle container with new resource or logging settings, before a server is stopped for them.',
+    when: (view) =>
+      nonEmpty(
+        listSettingsChecks(view).filter(
+          ({ name }) => view.swarm?.imageChecks?.some((check) => check.name === name) === false,
+        ),
+      ),
+    because: (services) =>
+      `checking the new container settings on ${services.map(({ server }) => server).join(', ')}`,
+    steps: (services) => services.map((service) => ({ kind: 'create-service', service })),
   }),
   rule<NeededImage & { readonly missing: string }>({
     id: 'image-unsuitable',

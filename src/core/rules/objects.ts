@@ -23,6 +23,7 @@ import { rule, type FailedCondition, type Rule } from './rule';
 import { isImageMissing } from '../servers/unresponsive';
 import { type ServiceDrift, findServiceDrifts } from '../swarm/drift';
 import { isAwaitingImage } from '../swarm/image-checks';
+import { endSettingsCheck } from '../swarm/settings-checks';
 import { findPendingNode } from '../membership/placement';
 import { type Reason } from '../reasons';
 import { pluralize } from '../plural';
@@ -288,7 +289,8 @@ export const swarmObjectRules: readonly Rule[] = [
     when: nextUpdate,
     because: ({ server, paths }) =>
       `the service for ${server.name} differs from the spec: ${paths.join(', ')}`,
-    steps: ({ observed, desired, paths }) => [
+    steps: ({ observed, desired, paths }, view) => [
+      ...endSettingsCheck(desired, view),
       {
         kind: 'update-service',
         service: desired,

@@ -4,6 +4,7 @@ import { type ClusterView } from '../situation';
 import { type DesiredService } from '../steps';
 import { findServiceDrifts } from './drift';
 import { isPinnedToNode } from './endpoints';
+import { findAwaitedSettingsCheck } from './settings-checks';
 
 /** Returns why the service's node could not start a new container, or null. */
 export function findStartObstacle(service: DesiredService, view: ClusterView): string | null {
@@ -25,5 +26,19 @@ export function findStartObstacle(service: DesiredService, view: ClusterView): s
 /** Returns why a working server must keep its outdated container, or null. */
 export function findServerStartObstacle(name: string, view: ClusterView): string | null {
   const drift = findServiceDrifts(view).find(({ server }) => server.name === name);
-  return drift?.server.report?.problem === null ? findStartObstacle(drift.desired, view) : null;
+  if (drift?.server.report?.problem !== null) return null;
+  const check = findAwaitedSettingsCheck(name, view);
+  return (
+    findStartObstacle(drift.desired, view) ??
+    (check?.error == null
+      ? null
+      : `${check.hostname} could not start a container with the new settings: ${check.error}. Check spec.resources, spec.ulimits and spec.logging`)
+  );
 }
+
+/** Like `findServerStartObstacle`, but also waits for a check that has no result yet. */
+export const findServerStartBlocker = (name: string, view: ClusterView): string | null =>
+  findServerStartObstacle(name, view) ??
+  (findAwaitedSettingsCheck(name, view) === null
+    ? null
+    : `the new container settings for ${name} are being checked`);
