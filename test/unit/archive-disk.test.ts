@@ -140,6 +140,34 @@ describe('a volume that Docker cannot mount', () => {
     });
   }
 
+  it('is left out if Docker keeps retrying a mount that has timed out', () => {
+    const failed = withTasks(offSite, 'Post "/VolumeDriver.Mount": context deadline exceeded');
+    const tasks = failed.observation.swarm!.tasks.map((task) =>
+      task.error === null ? task : { ...task, state: 'starting' },
+    );
+    expect(mounts(withSwarm(failed, { tasks }), 'nas')).to.equal(false);
+  });
+
+  it('is left out if its plugin is disabled', () => {
+    const error = 'error while checking if volume "nas" exists in driver "s3": found but disabled';
+    expect(mounts(withTasks(offSite, error), 'nas')).to.equal(false);
+  });
+
+  it("is left out if its plugin is missing on the server's own node", () => {
+    const mountFor = (explanation: string): unknown => {
+      const onPlugin = placed({ archive: { driver: 's3', options: {} } });
+      const failed = withTasks(onPlugin, `no suitable node (${explanation})`);
+      const tasks = failed.observation.swarm!.tasks.map((task) =>
+        task.error === null ? task : { ...task, state: 'pending' },
+      );
+      return archiveMountOf(withSwarm(failed, { tasks }));
+    };
+    expect(mountFor('missing plugin on 3 nodes')).to.include({ Type: 'tmpfs' });
+    expect(
+      mountFor('missing plugin on 2 nodes; host-mode port already in use on 1 node'),
+    ).to.include({ Type: 'volume' });
+  });
+
   it('gets a new check if the node or the volume has changed', () => {
     const detached = advance(withTasks(offSite, mountError('nas')));
     const { service } = decide(detached).steps[0] as { service: DesiredService };

@@ -23,6 +23,7 @@ import {
 import { secretFingerprint } from '../keys';
 import { ANONYMOUS_REGISTRY_AUTH } from '../registry-credentials';
 import { type RegistryAuthLookup } from '../registry-secrets';
+import { ABANDONED_TASK } from '../../core/swarm/tasks';
 import { type Docker } from './docker';
 import { readControlNetwork } from './networks';
 import { removeVolumes } from './volumes';
@@ -109,6 +110,7 @@ async function updateService(
   {
     id,
     version,
+    differences,
     service: { spec, formerImportNetworkId },
   }: Extract<SwarmStep, { kind: 'update-service' }>,
   authFor: RegistryAuthLookup,
@@ -118,12 +120,20 @@ async function updateService(
   const wanted = await withIds(docker, spec);
   // Preserve the settings that the user added to the service. An update replaces the whole service
   // spec, so any omitted field would be lost.
-  const next = mergeUserSettings(wanted, current, formerImportNetworkId);
+  const merged = mergeUserSettings(wanted, current, formerImportNetworkId);
+  const next = differences.includes(ABANDONED_TASK) ? withNewTask(merged) : merged;
   const isReplaced = diffServiceSpec(wanted, current).some(replacesContainer);
   const body = isReplaced ? await withRotation(docker, next) : next;
   const registryAuth = authFor(imageOf(next)) ?? fallbackAuth(imageOf(current), imageOf(next));
   const options = { query: { version }, registryAuth, timeoutMs: SERVICE_TIMEOUT_MS };
   await docker.post(`${path}/update`, { ...options, body });
+}
+
+/** Has the effect of `docker service update --force`. */
+function withNewTask(spec: DesiredServiceSpec): DesiredServiceSpec {
+  const { ForceUpdate = 0 } = spec.TaskTemplate as { readonly ForceUpdate?: number };
+  const TaskTemplate = { ...spec.TaskTemplate, ForceUpdate: ForceUpdate + 1 };
+  return { ...spec, TaskTemplate };
 }
 
 /**

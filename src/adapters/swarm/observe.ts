@@ -11,7 +11,7 @@ import {
   type ObservedSwarm,
   type ObservedTask,
 } from '../../core/observation';
-import { isTerminalTaskState } from '../../core/swarm/tasks';
+import { ABANDONED_TASK, isTerminalTaskState } from '../../core/swarm/tasks';
 import { type Docker } from './docker';
 import { type SwarmSnapshotLookup } from './batched-observer';
 import { JOINS_NETWORKS_LABEL } from '../../core/swarm/joined-networks';
@@ -167,13 +167,12 @@ function buildSnapshot({
   ...rest
 }: SwarmResponses): ObservedSwarm {
   const services = all.filter(({ Spec: spec }) => spec.Labels?.[IMAGE_CHECK_LABEL] === undefined);
-  const serviceNames = new Map(services.map(({ ID: id, Spec: { Name: name } }) => [id, name]));
   return {
     ...rest,
     ...(services.some(joinsNetworks) ? { networkNames } : {}),
     services: services.map(parseService).toSorted(byName),
     secrets: secrets.map(parseSecret).toSorted(byName),
-    tasks: [...serviceNames].flatMap(([id, name]) => listServiceTasks(tasks, id, name)),
+    tasks: services.flatMap((service) => listServiceTasks(tasks, service)),
     imageChecks: all.flatMap((service) => parseImageCheck(service, tasks) ?? []),
   };
 }
@@ -185,7 +184,7 @@ function parseImageCheck(
   const nodeId = response.Spec.Labels?.[IMAGE_CHECK_LABEL];
   if (nodeId === undefined) return null;
   const service = parseService(response);
-  const tasks = listServiceTasks(all, service.id, service.name);
+  const tasks = listServiceTasks(all, response);
   const { TaskTemplate: template } = service.spec as {
     TaskTemplate?: { ContainerSpec?: { Args?: string[] } };
   };
@@ -222,6 +221,7 @@ export interface DockerNodeResponse {
 interface ServiceResponse {
   readonly ID: string;
   readonly Version: { readonly Index: number };
+  readonly UpdatedAt: string;
   /** Older clients put `Networks` directly in the spec. */
   readonly Spec: LabelledSpec & Attachments & { readonly TaskTemplate?: Attachments };
 }
@@ -312,14 +312,27 @@ function parseSecret({ ID: id, Spec: { Name: name } }: SecretResponse): Observed
 /** Returns a service's tasks, oldest first. */
 function listServiceTasks(
   tasks: readonly TaskResponse[],
-  id: string,
-  name: string,
+  { ID: id, Spec: { Name: name }, UpdatedAt }: ServiceResponse,
 ): readonly ObservedTask[] {
   return tasks
     .filter(({ ServiceID: serviceId }) => serviceId === id)
     .toSorted((a, b) => a.CreatedAt.localeCompare(b.CreatedAt))
-    .map((task) => parseTask(task, name));
+    .map((task) => ({
+      ...parseTask(task, name),
+      ...(isAbandoned(task, UpdatedAt) ? { error: ABANDONED_TASK } : {}),
+    }));
 }
+
+/** Swarm itself writes to a service while it creates the task. */
+const TASK_CREATION_MS = 1_000;
+
+const isAbandoned = (
+  { Status, DesiredState, CreatedAt }: TaskResponse,
+  updatedAt: string,
+): boolean =>
+  Status.State === 'pending' &&
+  DesiredState === 'running' &&
+  Date.parse(updatedAt) - Date.parse(CreatedAt) > TASK_CREATION_MS;
 
 function parseTask(task: TaskResponse, service: string): ObservedTask {
   const { State: state, Err: error = '' } = task.Status;

@@ -19,7 +19,7 @@ import { rule, type FailedCondition, type Rule } from './rule';
 import { isAwaitingImage } from '../swarm/image-checks';
 import { findStartObstacle } from '../swarm/start-obstacle';
 import { type Reason } from '../reasons';
-import { findTaskError } from '../swarm/tasks';
+import { findTaskError, listTaskDifferences } from '../swarm/tasks';
 
 const notReady = (reason: Reason): FailedCondition => ({ type: 'EndpointReady', reason });
 
@@ -136,7 +136,10 @@ function drifts(view: ClusterView, mustWait = isAwaitingProxySupport(view)): rea
     const required = isListSufficient
       ? preserveEndpointServerList(service, observed.spec)
       : service;
-    const paths = differencesOf(required, observed, view.swarm?.networks ?? []);
+    const paths = [
+      ...differencesOf(required, observed, view.swarm?.networks ?? []),
+      ...listTaskDifferences(view.swarm, service.name),
+    ];
     // Every update restarts the endpoint anyway, so refresh its server list at the same time.
     return paths.length === 0 ? [] : [{ desired: service, observed, paths, cannotDiscoverCluster }];
   });

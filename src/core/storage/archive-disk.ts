@@ -4,6 +4,7 @@
  * its WAL. A running container cannot see a new mount, so a separate service waits for the disk. The
  * services themselves hold this state.
  */
+import { readPlacement } from '../membership/placement';
 import { CLUSTER_LABEL, SERVER_LABEL, serviceName } from '../names';
 import { type ObservedImageCheck } from '../observation';
 import { type ClusterSnapshot, type ClusterView, type ServerView } from '../situation';
@@ -61,7 +62,27 @@ function hasFailedToMount(
   const error = findLastStartError(observation.swarm, service?.name) ?? '';
   const data = record.spec.sharedStorage ?? spec.storage?.data;
   const isDataOnPlugin = data !== undefined && 'driver' in data && data.driver !== 'local';
-  return error.includes(`/${volume}/_data`) || (error.includes('VolumeDriver.') && !isDataOnPlugin);
+  const isNamed = [`/${volume}/_data`, `volume "${volume}"`, `create ${volume}:`].some((text) =>
+    error.includes(text),
+  );
+  return isNamed || (error.includes('VolumeDriver.') && !isDataOnPlugin);
+}
+
+/**
+ * Swarm does not schedule a task on a node that lacks its volume plugin. The error covers all nodes, so
+ * it counts only if nothing else explains why the server's node was passed over.
+ */
+function lacksArchivePlugin(
+  { observation: { swarm } }: ClusterSnapshot,
+  { spec, task, service }: ServerView,
+): boolean {
+  const { archive, data } = spec.storage ?? {};
+  if (archive === undefined || !('driver' in archive) || archive.driver === 'local') return false;
+  if (data !== undefined && 'driver' in data && data.driver === archive.driver) return false;
+  const error = task?.state === 'pending' ? (task.error ?? '') : '';
+  if (!error.includes('missing plugin') || /host-mode port|insufficient/.test(error)) return false;
+  const node = swarm?.nodes.find(({ id }) => id === readPlacement(service).nodeId);
+  return node?.state === 'ready' && node.availability === 'active';
 }
 
 const diskCheckName = (cluster: string, server: string, kind: OptionalMount): string =>
@@ -87,7 +108,8 @@ export function listServersWithoutArchive(
     if (path !== null && path === findDiskPath(server, 'data')) return false;
     if (hasPlaceholder(server, 'archive')) return !isDiskBack(situation, server, 'archive');
     return path === null
-      ? hasFailedToMount(situation, server, volumeSource(cluster, server.spec, 'archive'))
+      ? lacksArchivePlugin(situation, server) ||
+          hasFailedToMount(situation, server, volumeSource(cluster, server.spec, 'archive'))
       : hasFailedForArchiveDisk(cluster, server);
   };
   return servers

@@ -11,7 +11,7 @@ import {
 } from './diff';
 import { type ObservedNetwork, type ObservedService } from '../observation';
 import { type ServerView, type ClusterView } from '../situation';
-import { findLastStartError } from './tasks';
+import { findLastStartError, listTaskDifferences } from './tasks';
 import { mustReleasePort } from '../membership/port-release';
 
 export interface ServiceDrift {
@@ -63,7 +63,10 @@ function driftOf(server: ServerView, view: ClusterView): ServiceDrift | null {
   const desired = view.desired?.services.find((service) => service.server === server.name);
   if (desired === undefined || server.service === null) return null;
   if (server.isRemoved && !mustUpdateRemovedServer(server, view)) return null;
-  const paths = differencesOf(desired, server.service, view.swarm?.networks ?? []);
+  const paths = [
+    ...differencesOf(desired, server.service, view.swarm?.networks ?? []),
+    ...listTaskDifferences(view.swarm, desired.name),
+  ];
   const isSame = paths.every(
     (path) => isKeptSourceMount(path, server, view) || isPostponedDetachment(path, server, view),
   );

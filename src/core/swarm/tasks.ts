@@ -16,16 +16,35 @@ export function findNewestTask(tasks: readonly ObservedTask[]): ObservedTask | n
 
 /**
  * Returns the error of the last task that Docker has tried to start. That is rarely the newest task,
- * because Swarm creates the next one as soon as a start has failed.
+ * because Swarm creates the next one as soon as a start has failed. After a timeout, however, Docker
+ * retries the same task indefinitely.
  */
 export function findLastStartError(
   swarm: ObservedSwarm | null,
   name: string | undefined,
 ): string | null {
   const tried = (swarm?.tasks ?? []).filter(
-    ({ service, state }) => service === name && (state === 'running' || isTerminalTaskState(state)),
+    ({ service, state, error }) =>
+      service === name &&
+      (state === 'running' ||
+        isTerminalTaskState(state) ||
+        (error !== null && ['preparing', 'starting'].includes(state))),
   );
   return findNewestTask(tried)?.error ?? null;
+}
+
+/**
+ * Swarm stops scheduling a pending task once its service has been updated. If the update changed only
+ * labels, it creates no new task either, so the service stays down until an update is forced.
+ */
+export const ABANDONED_TASK = 'pending task abandoned by Swarm';
+
+/** Returns `ABANDONED_TASK` as a difference from the desired service, if it applies. */
+export function listTaskDifferences(swarm: ObservedSwarm | null, name: string): readonly string[] {
+  const tasks = (swarm?.tasks ?? []).filter(
+    ({ service, error }) => service === name && error === ABANDONED_TASK,
+  );
+  return tasks.length === 0 ? [] : [ABANDONED_TASK];
 }
 
 /** Returns the most recent task error, or null if the newest task is running. */
