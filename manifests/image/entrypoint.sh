@@ -49,14 +49,18 @@ refuse_disk() {
   export PGSWARM_DATA_DIR=/unmounted/data PGSWARM_ARCHIVE_DIR=/unmounted/archive
 }
 
-# Moves the sockets and other runtime files off Docker's disk, so that PostgreSQL can be reconfigured
-# and restarted while that disk is full. A directory that the user has mounted there is kept.
+# Moves the sockets, password files and other runtime files to their own tmpfs, so that PostgreSQL can
+# be reconfigured and restarted while Docker's disk or /dev/shm is full. A directory that the user has
+# mounted at /run/pgswarm is kept.
 move_runtime_files_to_memory() {
-  local run=/run/pgswarm memory=/dev/shm/pgswarm-run
-  if [ -n "${PGSWARM_RUN_DIR:-}" ] || [ ! -w /run ] || mountpoint -q "$run"; then return; fi
-  install -d -m 0700 "$memory"
+  local run=/run/pgswarm memory=/run/pgswarm-memory
+  if [ -n "${PGSWARM_RUN_DIR:-}" ] || [ ! -w "$memory" ]; then return; fi
+  install -d -m 0700 "$memory/run" "$memory/keys"
+  # Subscriptions store the path of their password file, so it must not change.
+  [ -e /dev/shm/pgswarm ] || ln -s "$memory/keys" /dev/shm/pgswarm
+  if [ ! -w /run ] || mountpoint -q "$run"; then return; fi
   rm -rf "$run"
-  ln -s "$memory" "$run"
+  ln -s "$memory/run" "$run"
 }
 
 unset PGSWARM_VOLUME_PROBLEM

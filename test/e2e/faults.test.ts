@@ -207,11 +207,15 @@ describe('infrastructure faults', function () {
     const VOLUME = `pgswarm.${CLUSTER}.pg2.data`;
   });
 
-  it("keeps a server's runtime files off Docker's disk, which can fill up", async () => {
+  it("keeps a server's runtime files off Docker's disk and /dev/shm, which can fill up", async () => {
     await apply();
     await deployment.ready(CLUSTER);
     const type = ['stat', '-f', '-c', '%T', '/run/pgswarm/'];
     expect(await deployment.inside(`pgswarm-${CLUSTER}-pg1`, type)).to.include('tmpfs');
+    for (const path of ['/run/pgswarm/', '/dev/shm/pgswarm/']) {
+      const mount = await deployment.inside(`pgswarm-${CLUSTER}-pg1`, ['df', path]);
+      expect(mount).to.include('/run/pgswarm-memory');
+    }
     await remove();
   });
 

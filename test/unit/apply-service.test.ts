@@ -8,6 +8,8 @@ import { applySwarmStep } from '../../src/adapters/swarm/apply';
 import { Docker } from '../../src/adapters/swarm/docker';
 import { imageRegistry } from '../../src/core/swarm/image-name';
 import { type DesiredServiceSpec } from '../../src/core/steps';
+import { buildClusterView } from '../../src/core/build-view';
+import { running } from '../support/world';
 import { failureOf } from '../support/failure';
 import { serviceSpec } from '../support/swarm-objects';
 
@@ -67,6 +69,24 @@ describe('creating and updating a service', () => {
       authFor,
     );
   };
+
+  it('gives a server its runtime mount once, and only together with a new container', async () => {
+    const { spec } = buildClusterView(running(), running().state!).desired!.services[0]!;
+    const count = (): number => JSON.stringify(written).split('/run/pgswarm-memory').length - 1;
+    const ContainerSpec = { ...spec.TaskTemplate.ContainerSpec, Image: 'pgswarm:next' };
+    const next = { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec } };
+    await create(spec);
+    expect(count()).to.equal(1);
+    for (const [before, after, expected] of [
+      [written, next, 1],
+      [spec, next, 1],
+      [spec, spec, 0],
+    ] as const) {
+      seen = before;
+      await update(after);
+      expect(count()).to.equal(expected);
+    }
+  });
 
   it("gives a network the installation's MTU, unless the cluster file sets one", async () => {
     for (const [options, expected] of [

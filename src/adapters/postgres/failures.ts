@@ -25,7 +25,7 @@ const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
     pattern: /shared memory segment/,
     reason: 'SharedMemoryRefused',
-    hint: "PostgreSQL may have run out of space in the container's /dev/shm, which is limited to 64 MB by default",
+    hint: "PostgreSQL may have run out of space in the container's /dev/shm, which is limited to 1 GB",
   },
   {
     pattern: /replication slot "[^"]*" does not exist/,

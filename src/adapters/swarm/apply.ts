@@ -23,6 +23,7 @@ import {
 import { secretFingerprint } from '../keys';
 import { ANONYMOUS_REGISTRY_AUTH } from '../registry-credentials';
 import { type RegistryAuthLookup } from '../registry-secrets';
+import { withRuntimeMount } from '../../core/swarm/desired';
 import { ABANDONED_TASK } from '../../core/swarm/tasks';
 import { type Docker } from './docker';
 import { readControlNetwork } from './networks';
@@ -100,7 +101,7 @@ async function createService(
   spec: DesiredServiceSpec,
   authFor: RegistryAuthLookup,
 ): Promise<void> {
-  const body = await withRotation(docker, await withIds(docker, spec));
+  const body = await withRotation(docker, await withIds(docker, withRuntimeMount(spec)));
   const registryAuth = authFor(imageOf(spec));
   await docker.post('/services/create', { body, registryAuth, timeoutMs: SERVICE_TIMEOUT_MS });
 }
@@ -123,7 +124,7 @@ async function updateService(
   const merged = mergeUserSettings(wanted, current, formerImportNetworkId);
   const next = differences.includes(ABANDONED_TASK) ? withNewTask(merged) : merged;
   const isReplaced = diffServiceSpec(wanted, current).some(replacesContainer);
-  const body = isReplaced ? await withRotation(docker, next) : next;
+  const body = isReplaced ? await withRotation(docker, withRuntimeMount(next)) : next;
   const registryAuth = authFor(imageOf(next)) ?? fallbackAuth(imageOf(current), imageOf(next));
   const options = { query: { version }, registryAuth, timeoutMs: SERVICE_TIMEOUT_MS };
   await docker.post(`${path}/update`, { ...options, body });

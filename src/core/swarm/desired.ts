@@ -335,6 +335,24 @@ function containerOf(
   };
 }
 
+/**
+ * Gives a server a tmpfs for its runtime files, which queries cannot fill as they can `/dev/shm`. Images
+ * from before 0.5.0 do not use it, so apply this only to a service that gets a new container anyway.
+ */
+export function withRuntimeMount(spec: DesiredService['spec']): DesiredService['spec'] {
+  const Target = '/run/pgswarm-memory';
+  const { ContainerSpec: container } = spec.TaskTemplate;
+  const mounts = (container['Mounts'] ?? []) as readonly { readonly Target: string }[];
+  const isServer = String(container['Args']) === 'instance';
+  if (!isServer || mounts.some((mount) => mount.Target === Target)) return spec;
+  const TmpfsOptions = { SizeBytes: SHARED_MEMORY_BYTES, Mode: SHARED_MEMORY_MODE };
+  const ContainerSpec = {
+    ...container,
+    Mounts: [...mounts, { Type: 'tmpfs', Target, TmpfsOptions }],
+  };
+  return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec } };
+}
+
 /** Mounts a secret under `/run/secrets`, readable only by `postgres`. */
 export const buildSecretMount = (file: string, name: string): unknown => ({
   SecretName: name,
