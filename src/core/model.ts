@@ -361,14 +361,18 @@ function simulateSharedStorage({ state }: ClusterView, task: AssignedTask): Pick
 function simulateArchiveCopies(
   { servers }: ClusterView,
   { report, isRemoved, asPrimary, asStandby }: ServerView,
-): Partial<Pick<Report, 'archive' | 'backups'>> {
+): Partial<Pick<Report, 'archive' | 'backups' | 'majorUpgrade'>> {
   const sources = servers.flatMap((each) => (each.isRemoved ? (each.report ?? []) : []));
   if (report === null || isRemoved || (asPrimary ?? asStandby) === null) return {};
   const archive = report.archive ?? sources.find((each) => each.archive !== null)?.archive;
   if (sources.length === 0 || archive == null) return {};
   const all = [...sources, report].flatMap(({ backups }) => backups);
+  const from = sources.map(({ server }) => server);
+  const upgraded = sources.find((each) => each.majorUpgrade?.copiedArchives)?.majorUpgrade;
+  const copiedArchives = upgraded?.copiedArchives?.map((each) => ({ ...each, from })) ?? [];
   return {
-    archive: { ...archive, hasWalOf: sources.map(({ server }) => server) },
+    ...(upgraded && { majorUpgrade: { ...(report.majorUpgrade ?? upgraded), copiedArchives } }),
+    archive: { ...archive, hasWalOf: from },
     backups: [...new Map(all.map((backup) => [backup.id, backup])).values()],
   };
 }

@@ -8,6 +8,7 @@ import { Instance } from './instance';
 import { isVolumeRejected, createVolumeCheckWorker } from './volume/startup';
 import { openLedgerFile } from './rollback/ledger-file';
 import { openBundle } from './major-upgrade/bundle';
+import { createEarlierArchiveFinder } from './major-upgrade/earlier-archive-reader';
 import { closeArchives, openArchives, type Dependencies } from './wiring/archives';
 import { startUp, type BaseDependencies } from './wiring/dependencies';
 import { assembleRuntime } from './wiring/runtime';
@@ -87,6 +88,11 @@ function servePeers(
         ? streamDump(request, { address: machine, binDirectory: environment.binDirectory })
         : scratchRestores.requirePreview(request.preview).dump(request),
     onActivity: () => probes.inspectActivity(),
+    findEarlierArchive: createEarlierArchiveFinder(
+      environment.archiveVolume,
+      () => archive.database?.systemIdentifier,
+      log,
+    ),
     openUpgradeBundle: (id) => openBundle(environment.dataVolume, id),
     archive,
     backups,

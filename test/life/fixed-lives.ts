@@ -66,7 +66,7 @@ const HUNTS: readonly FixedLife[] = [
     'upgrade-and-move',
     'an upgrade with libraries and a monetary locale, and a move to a new server',
     '1,17,asynchronous,none,none',
-    'upgrade.9378 relocate.1 verify.1',
+    'commit.1 upgrade.9378 relocate.1 verify.1',
   ),
   found(
     'blocked-promotion',

@@ -27,6 +27,11 @@ import {
   LEASE_EXTENSION_API_PATH,
   UPGRADE_BUNDLE_API_PATH,
 } from './peer-server';
+import {
+  EARLIER_ARCHIVE_API_PATH,
+  type EarlierArchiveAnswers,
+  type EarlierArchiveRequest,
+} from './earlier-archive-api';
 import { SignedHttpClient, type SignedResponse } from './signed-client';
 import { type SigningKeys } from './signing';
 
@@ -223,11 +228,7 @@ export class PeerClient {
   ): Promise<readonly string[]> {
     const answer = await this.#requestOne(peer, BACKUP_LIST_API_PATH, { systemIdentifier }, signal);
     if (answer.status === OK) return JSON.parse(answer.body) as readonly string[];
-    throw new OperatingError(
-      'transient',
-      'NotAnswered',
-      `${peer} returned an error: ${answer.body}`,
-    );
+    throw notAnsweredError(peer, answer.body);
   }
 
   /**
@@ -242,11 +243,7 @@ export class PeerClient {
       signal,
     );
     if (answer.status === OK) return JSON.parse(answer.body);
-    throw new OperatingError(
-      'transient',
-      'NotAnswered',
-      `${peer} returned an error: ${answer.body}`,
-    );
+    throw notAnsweredError(peer, answer.body);
   }
 
   /** Opens a backup file on a peer for reading, without verifying its content. */
@@ -255,8 +252,43 @@ export class PeerClient {
     { id, path, offset = 0 }: BackupFileRequest,
     signal: AbortSignal,
   ): Promise<Readable> {
-    const body = JSON.stringify({ to: peer, id, path, offset });
-    const query = { path: BACKUP_FILE_API_PATH, body, timeoutMs: BACKUP_FILE_TIMEOUT_MS, signal };
+    return await this.#openFile(peer, BACKUP_FILE_API_PATH, { id, path, offset }, signal);
+  }
+
+  /** Returns null if the peer does not offer the archive. */
+  async readEarlierArchive<Kind extends keyof EarlierArchiveAnswers>(
+    peer: string,
+    request: EarlierArchiveRequest<Kind>,
+    signal: AbortSignal,
+  ): Promise<EarlierArchiveAnswers[Kind] | null> {
+    const { status, body } = await this.#requestOne(
+      peer,
+      EARLIER_ARCHIVE_API_PATH,
+      request,
+      signal,
+    );
+    if (status === OK) return JSON.parse(body) as EarlierArchiveAnswers[Kind] | null;
+    if (status === NOT_FOUND) return null;
+    throw notAnsweredError(peer, body);
+  }
+
+  async openEarlierFile(
+    peer: string,
+    file: Omit<EarlierArchiveRequest, 'kind'>,
+    signal: AbortSignal,
+  ): Promise<Readable> {
+    return await this.#openFile(peer, EARLIER_ARCHIVE_API_PATH, { ...file, kind: 'file' }, signal);
+  }
+
+  async #openFile(
+    peer: string,
+    path: string,
+    file: BackupFileRequest | EarlierArchiveRequest,
+    signal: AbortSignal,
+  ): Promise<Readable> {
+    const { offset = 0 } = file;
+    const body = JSON.stringify({ to: peer, ...file });
+    const query = { path, body, timeoutMs: BACKUP_FILE_TIMEOUT_MS, signal };
     const [host] = await this.#resolveAddresses(peer);
     if (host === undefined) throw unknownPeerError(peer);
     const answer = await this.#exchange.requestFile({ host, port: this.#port }, query);
@@ -267,11 +299,7 @@ export class PeerClient {
         ? Readable.from(skipBytes(answer.content, offset))
         : answer.content;
     }
-    throw new OperatingError(
-      'transient',
-      'NotAnswered',
-      `${peer} returned an error: ${answer.body}`,
-    );
+    throw notAnsweredError(peer, answer.body);
   }
 
   async openUpgradeBundle(peer: string, id: string, signal: AbortSignal): Promise<Readable> {
@@ -293,7 +321,7 @@ export class PeerClient {
   async #requestOne(
     peer: string,
     path: string,
-    query: Readonly<Record<string, string>>,
+    query: object,
     signal?: AbortSignal,
   ): Promise<SignedResponse> {
     const [host] = await this.#resolveAddresses(peer);
@@ -422,6 +450,9 @@ export class PeerClient {
     );
   }
 }
+
+const notAnsweredError = (peer: string, body: string): OperatingError =>
+  new OperatingError('transient', 'NotAnswered', `${peer} returned an error: ${body}`);
 
 const unknownPeerError = (peer: string): OperatingError =>
   new OperatingError('transient', 'PeerUnknown', `could not resolve host name ${peer}`);

@@ -29,6 +29,11 @@ import {
   type JsonResponse,
   type FileResponse,
 } from './json-http';
+import {
+  EARLIER_ARCHIVE_API_PATH,
+  serveEarlierArchive,
+  type EarlierArchivePort,
+} from './earlier-archive-api';
 import { type SigningKeys } from './signing';
 import { createSignedServer, type AuthenticatedRequest } from './signed-server';
 import { type EndpointAnnouncement, type EndpointNeighbors } from '../../core/endpoint/status';
@@ -64,6 +69,7 @@ export interface PeerServerPorts {
   readonly onPromise: (request: LeaseExtensionRequest) => LeaseExtensionResponse;
   readonly archive: ArchiveReaderPort;
   readonly backups: BackupReaderPort;
+  readonly findEarlierArchive?: (systemIdentifier: string) => EarlierArchivePort | null;
   /**
    * Grants a user a temporary superuser login, and returns its password's ID. If this handler is
    * omitted, such requests are rejected.
@@ -213,20 +219,12 @@ async function handleEndpointRequest(
 }
 
 async function handlePeerRequest(
-  {
-    server,
-    onPromise,
-    onSuperuser,
-    onActivity,
-    onDump,
-    openUpgradeBundle,
-    archive,
-    backups,
-  }: PeerServerPorts,
-  { path, body }: AuthenticatedRequest,
+  ports: PeerServerPorts,
+  { path, body, signal }: AuthenticatedRequest,
 ): Promise<JsonResponse | FileResponse> {
   const payload = (parseJsonBody(body) ?? {}) as Readonly<Record<string, unknown>>;
   const { to } = payload;
+  const { server } = ports;
   if (!isString(to)) {
     throw invalidRequestError('The request must name the target server in the `to` field.');
   }
@@ -237,6 +235,24 @@ async function handlePeerRequest(
       `The request was received by ${server} but is intended for ${to}.`,
     );
   }
+  if (path !== EARLIER_ARCHIVE_API_PATH) return await routePeerRequest(ports, path, payload);
+  const earlier = ports.findEarlierArchive?.(requireStringField(payload, 'systemIdentifier'));
+  return await serveEarlierArchive(earlier ?? null, payload, signal);
+}
+
+async function routePeerRequest(
+  {
+    onPromise,
+    onSuperuser,
+    onActivity,
+    onDump,
+    openUpgradeBundle,
+    archive,
+    backups,
+  }: PeerServerPorts,
+  path: string,
+  payload: Readonly<Record<string, unknown>>,
+): Promise<JsonResponse | FileResponse> {
   switch (path) {
     case LEASE_EXTENSION_API_PATH:
       return jsonResponse(onPromise(parsePromiseRequest(payload)));

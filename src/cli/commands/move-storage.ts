@@ -1,5 +1,9 @@
 /** Moves a standby to the storage declared in the spec. Used by `pgswarm reclone`. */
 import { describeStrandedBackup } from '../../core/major-upgrade/earlier-backups';
+import {
+  isOfferedToPeers,
+  listUnsharedEarlierBackups,
+} from '../../core/major-upgrade/unshared-backups';
 import { type ClusterView, type ServerView } from '../../core/situation';
 import { type ServerSpec, type Spec } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
@@ -80,10 +84,17 @@ const hasWorkingArchive = ({ report }: ServerView): boolean =>
 
 /** The new archive is filled from the other servers. A failing disk must still be replaceable. */
 async function awaitArchiveCopies(ports: CliPorts, cluster: string, name: string): Promise<void> {
-  const findUncopied = ({ view: { servers } }: LoadedCluster): string | null => {
+  const findUncopied = ({ view }: LoadedCluster): string | null => {
+    const { servers } = view;
     const own = servers.find((each) => each.name === name);
     const others = servers.filter((each) => each !== own);
-    return own === undefined ? null : findUncopiedFiles(own, others);
+    if (own === undefined) return null;
+    const isBeingCopied = listUnsharedEarlierBackups(own, view).some((each) =>
+      isOfferedToPeers(own, each),
+    );
+    return (
+      findUncopiedFiles(own, others) ?? (isBeingCopied ? describeStrandedBackup(own, view) : null)
+    );
   };
   const deadlineMs = ports.clock.monotonicMs() + COPY_WAIT_MS;
   const last = await waitForCluster(ports, {

@@ -144,7 +144,7 @@ function buildFollowUp(
     ...(task?.phase === 'starting' ? { defersRebuild: true } : {}),
     ...(kept !== undefined && isRetiredSystem(state, kept) ? { release: kept } : {}),
     ...describeHistory(view),
-    ...listExpiredArchives(view, copiesOffSite === true && isOffSiteCopyComplete(report)),
+    ...decideOnArchives(view, copiesOffSite === true && isOffSiteCopyComplete(report)),
   };
 }
 
@@ -159,6 +159,15 @@ function describeHistory({ state }: ClusterView): UpgradeFollowUp {
 
 const isOffSiteCopyComplete = ({ remote }: NonNullable<ServerView['report']>): boolean =>
   remote?.waiting === 0 && remote.store?.obstacle === null && remote.store.restorableUntil !== null;
+
+/** An archive is copied only once it is retired, because an undo would write to it again. */
+function decideOnArchives(view: ClusterView, includesOffSite: boolean): UpgradeFollowUp {
+  const expiry = listExpiredArchives(view, includesOffSite);
+  const retained = (view.state.retiredSystems ?? [])
+    .map(({ systemIdentifier }) => systemIdentifier)
+    .filter((id) => expiry.expired?.includes(id) !== true);
+  return retained.length === 0 ? expiry : { ...expiry, retained };
+}
 
 function listExpiredArchives(view: ClusterView, includesOffSite: boolean): UpgradeFollowUp {
   const { state, spec, situation } = view;

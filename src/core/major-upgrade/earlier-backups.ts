@@ -6,7 +6,7 @@ import { type ClusterView, type ServerView } from '../situation';
 import { type EarlierBackup } from './protocol';
 import { formatCount } from '../plural';
 import { type RetiredSystem } from './types';
-import { listUnsharedEarlierBackups } from './unshared-backups';
+import { isOfferedToPeers, listUnsharedEarlierBackups } from './unshared-backups';
 
 export interface EarlierBackupStatus extends EarlierBackup {
   readonly on: readonly string[];
@@ -38,11 +38,13 @@ export function listEarlierBackups(view: ClusterView): readonly EarlierBackupSta
 
 /** Describes an earlier backup that the cluster would lose with this server's archive, if there is one. */
 export function describeStrandedBackup(server: ServerView, view: ClusterView): string | null {
-  const stored = new Set(findOffSiteStore(view)?.earlier?.backups.map(({ id }) => id));
-  const backup = listUnsharedEarlierBackups(server, view).findLast(({ id }) => !stored.has(id));
+  const backup = listUnsharedEarlierBackups(server, view).at(-1);
   if (backup === undefined) return null;
-  const expires = describeExpiry(backup, view, view.spec.backup.retention);
-  return `its backup ${backup.id} of PostgreSQL ${backup.postgresVersion} (expires: ${expires}) is not copied to other servers, because it belongs to a different major version`;
+  const subject = `its archive of PostgreSQL ${backup.postgresVersion}, with backup ${backup.id},`;
+  if (isOfferedToPeers(server, backup)) return `${subject} has not been copied yet`;
+  return backup.systemIdentifier === view.state.majorUpgrade?.original?.systemIdentifier
+    ? `${subject} will be copied only after the major upgrade has been accepted`
+    : `${subject} is on no other server (expires: ${describeExpiry(backup, view, view.spec.backup.retention)})`;
 }
 
 /** The record can lack a dump, because it is made when the primary already reports the new system. */

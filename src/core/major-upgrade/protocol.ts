@@ -36,6 +36,8 @@ export interface UpgradeFollowUp {
   readonly defersRebuild?: true;
   /** Delete the kept data directory of this system. */
   readonly release?: string;
+  /** Copy the archives of these retired systems from the peers. Absent before 0.5.0. */
+  readonly retained?: readonly string[];
   /** Delete the local archives of these systems. */
   readonly expired?: readonly string[];
   readonly expiredOffSite?: readonly string[];
@@ -85,5 +87,10 @@ export interface MajorUpgradeReport {
   readonly kept?: KeptDataReport;
   readonly attempt?: UpgradeAttemptReport;
   readonly earlierBackups?: readonly EarlierBackup[];
+  /** For each retained system, the peers whose backups and WAL are all in this server's archive. */
+  readonly copiedArchives?: readonly {
+    readonly systemIdentifier: string;
+    readonly from: readonly string[];
+  }[];
   readonly finished?: { readonly systemIdentifier: string; readonly warnings: readonly string[] };
 }

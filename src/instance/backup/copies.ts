@@ -355,7 +355,7 @@ export class BackupCopier {
 }
 
 /** Opens a file below `directory`. Returns null if it is missing or its path contains a symlink. */
-async function openInside(
+export async function openInside(
   directory: string,
   path: string,
   start: number,

@@ -18,13 +18,15 @@ import { UndoCopier } from './undo-copier';
 import { rebuildOutdatedIndexes } from '../../adapters/postgres/outdated-objects';
 import { readCarriedRelations } from './carried-relations';
 import { listEarlierBackups, storeSystemChanges } from './earlier-archives';
+import { EarlierArchiveCopier, type EarlierArchiveCopierOptions } from './earlier-archive-copier';
 import { KeptDataMonitor } from './kept-data-monitor';
 import { checkpointOnce } from '../postgres/checkpoint';
 import { type EarlierArchiveExpiry } from '../retention/earlier-archive-expiry';
 
 type Dependencies = ActionDependencies<
   'archive' | 'environment' | 'log' | 'machine' | 'postgres' | 'programs' | 'state'
->;
+> &
+  EarlierArchiveCopierOptions;
 
 const POLL_MS = 1000;
 const HISTORY_INTERVAL_MS = 60_000;
@@ -36,6 +38,8 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
   readonly #dependencies: Dependencies;
   readonly #undoCopier: UndoCopier;
   readonly #keptData: KeptDataMonitor;
+  readonly #archiveCopier: EarlierArchiveCopier;
+  #copiedAtMs = -Infinity;
   #order: UpgradeFollowUp = {};
   #history: {
     readonly key: string;
@@ -54,7 +58,12 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
     this.#dependencies = dependencies;
     this.#undoCopier = new UndoCopier(dependencies);
     this.#keptData = new KeptDataMonitor(dependencies);
-    for (const worker of [this.#undoCopier, this.#keptData]) supervisor.start(worker);
+    this.#archiveCopier = new EarlierArchiveCopier(dependencies, () => {
+      this.#copiedAtMs = performance.now();
+    });
+    for (const each of [this.#undoCopier, this.#keptData, this.#archiveCopier]) {
+      supervisor.start(each);
+    }
     const start = (worker: Omit<Worker, 'intervalMs'>): void =>
       void supervisor.start({ intervalMs: POLL_MS, stallAfterMs: RUN_MAX_MS, ...worker });
     start({
@@ -78,6 +87,7 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
       isEnabled: () => this.#order.changes !== undefined && dependencies.archive.database !== null,
       isDue: () =>
         this.#history?.key !== this.#historyKey ||
+        this.#copiedAtMs > this.#history.atMs ||
         performance.now() - this.#history.atMs > HISTORY_INTERVAL_MS,
       run: async () => await this.#updateHistory(),
     });
@@ -91,6 +101,7 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
   follow({ assignment }: AssignmentUpdate): void {
     this.#order = assignment.upgradeFollowUp ?? {};
     this.#undoCopier.follow(this.#order);
+    this.#archiveCopier.follow(this.#order.retained ?? [], assignment.others);
   }
 
   report(): Pick<Report, 'majorUpgrade'> {
@@ -103,6 +114,7 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
         canLink: true,
         ...this.#undoCopier.report(),
         ...this.#keptData.report(),
+        ...this.#archiveCopier.report(),
         ...(this.#history?.key === this.#historyKey
           ? { earlierBackups: this.#history.backups }
           : {}),
@@ -158,6 +170,7 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
   async #updateHistory(): Promise<void> {
     const { archive, environment } = this.#dependencies;
     const key = this.#historyKey;
+    const atMs = performance.now();
     // This throws if the archive volume is unusable.
     const stored = await archive.stored();
     if (stored === null) return;
@@ -170,7 +183,7 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
     this.#history = {
       key,
       backups: selectReportedEarlierBackups(backups),
-      atMs: performance.now(),
+      atMs,
     };
   }
 

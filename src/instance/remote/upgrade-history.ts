@@ -16,6 +16,7 @@ import {
 } from '../../core/remote/items';
 import { type EarlierCopies, type OffSiteStoreReport } from '../../core/remote/report';
 import { ArchiveStore } from '../archive/archive-store';
+import { EarlierArchiveReader } from '../major-upgrade/earlier-archive-reader';
 import { listEarlierSystems, readSystemChanges } from '../major-upgrade/earlier-archives';
 import { type WorkerRunContext } from '../workers/worker';
 import { readEarlierCopies } from './earlier-copies';
@@ -27,7 +28,8 @@ export class UpgradeHistoryUploader {
   readonly #location: OffSiteLocation;
   readonly #volume: string;
   readonly #log: Log;
-  readonly #completed = new Set<string>();
+  /** The contents of each local archive when its WAL was uploaded. A peer can supply more later. */
+  readonly #completed = new Map<string, string>();
   readonly #others = new Map<string, OffSiteLocation>();
   #earlier: EarlierCopies | null = null;
   #readAfter: StoreListingStats | null = null;
@@ -64,14 +66,25 @@ export class UpgradeHistoryUploader {
         work,
       );
     }
-    const due = (await listEarlierSystems(this.#volume, location.systemIdentifier)).filter(
-      (id) => !this.#completed.has(id),
-    );
-    if (due.length === 0) return;
+    const due = await this.#listChangedArchives();
+    if (due.size === 0) return;
     for (const other of await location.findOtherSystems(work)) {
-      if (due.includes(other.systemIdentifier)) await this.#uploadLastWal(other, work);
+      if (due.has(other.systemIdentifier)) await this.#uploadLastWal(other, work);
     }
-    for (const id of due) this.#completed.add(id);
+    for (const [id, contents] of due) this.#completed.set(id, contents);
+  }
+
+  async #listChangedArchives(): Promise<ReadonlyMap<string, string>> {
+    const [volume, { systemIdentifier: current, listing }] = [this.#volume, this.#location];
+    const changed = new Map<string, string>();
+    for (const systemIdentifier of await listEarlierSystems(volume, current)) {
+      const before = this.#completed.get(systemIdentifier);
+      if (before !== undefined && listing === this.#readAfter) continue;
+      const reader = new EarlierArchiveReader({ volume, systemIdentifier }, this.#log);
+      const contents = JSON.stringify(await reader.contents());
+      if (contents !== before) changed.set(systemIdentifier, contents);
+    }
+    return changed;
   }
 
   async #uploadLastWal(other: OffSiteLocation, work: WorkerRunContext): Promise<void> {

@@ -37,6 +37,7 @@ const RUN_MAX_MS = 24 * 3_600_000;
 export class EarlierArchiveExpiry {
   readonly #dependencies: Dependencies;
   #order: UpgradeFollowUp = {};
+  #deletedCount = 0;
   #context: RetentionContext | null = null;
   /** The systems that this process has already handled. */
   readonly #handled = { local: new Set<string>(), 'off-site': new Set<string>() };
@@ -60,10 +61,12 @@ export class EarlierArchiveExpiry {
   follow(order: UpgradeFollowUp, context: RetentionContext): void {
     this.#order = order;
     this.#context = context;
+    // An archive that is retained again can be copied back from a peer.
+    for (const system of order.retained ?? []) this.#handled.local.delete(system);
   }
 
   get deletedCount(): number {
-    return this.#handled.local.size;
+    return this.#deletedCount;
   }
 
   /** Why archives are kept although the operator leader regards them as expired. */
@@ -108,6 +111,7 @@ export class EarlierArchiveExpiry {
       if ('system' in ruling) {
         await archives.remove(ruling.system);
         this.#handled[place].add(ruling.system);
+        if (place === 'local') this.#deletedCount += 1;
       } else this.#refusals.set(place, { ...ruling, atMs: performance.now() });
     }
   }

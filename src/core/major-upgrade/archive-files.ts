@@ -1,0 +1,56 @@
+/** Decides what a server copies from a peer's archive of a retired system. */
+import { parseStoredWalFileName } from '../archive/stored-files';
+import { formatWalFileName } from '../archive/wal-files';
+import { type CataloguedBackup } from '../backup/types';
+import { RESERVED_HISTORY_HASH } from '../replication/reserved-timeline';
+
+export interface EarlierArchiveContents {
+  readonly backups: readonly string[];
+  /** The modification time of each folder that holds WAL, or evidence of it. */
+  readonly folders: Readonly<Record<string, number>>;
+}
+
+export interface EarlierArchiveFile {
+  readonly name: string;
+  readonly bytes: number;
+  /** A restore uses this time to tell how far the WAL reaches. */
+  readonly mtimeMs: number;
+}
+
+export const isCopiedFolder = (path: string): boolean =>
+  /^(wal\/(histories|[0-9A-F]{16})|open|corrupt|invalid|upgrades)$/.test(path);
+
+export const isCopiedFileName = (name: string): boolean =>
+  /^[0-9A-F][\w.-]*$/.test(name) && !name.endsWith('.new');
+
+/** Servers can store the same WAL file under different names. A placeholder is a file of its own. */
+function identify(name: string): string {
+  const stored = parseStoredWalFileName(name);
+  if (stored === null) return name;
+  return `${formatWalFileName(stored.file)} ${stored.hash === RESERVED_HISTORY_HASH}`;
+}
+
+/** Only the copy of an open segment is ever replaced, and only by a longer one. */
+export function selectMissingFiles(
+  folder: string,
+  offered: readonly EarlierArchiveFile[],
+  own: readonly EarlierArchiveFile[],
+): readonly EarlierArchiveFile[] {
+  const sizes = new Map(own.map(({ name, bytes }) => [identify(name), bytes]));
+  return offered.filter(({ name, bytes }) => {
+    const size = sizes.get(identify(name));
+    return isCopiedFileName(name) && (size === undefined || (folder === 'open' && size < bytes));
+  });
+}
+
+/** Returns the IDs of the backups whose whole chain is intact. */
+export function selectOfferedBackups(backups: readonly CataloguedBackup[]): readonly string[] {
+  const intact = backups.filter(
+    ({ verification, isUnverified }) => verification?.problem == null && isUnverified !== true,
+  );
+  const listDescendants = (ancestor: string | null): readonly string[] =>
+    intact
+      .filter(({ parent }) => parent === ancestor)
+      .flatMap(({ id }) => [id].concat(listDescendants(id)));
+  return listDescendants(null);
+}

@@ -1,0 +1,186 @@
+/** Copies of a retired system's archive, with real files and the real peer protocol. */
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
+import { type Server } from 'node:http';
+import { type AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { expect } from 'chai';
+import { createLogger } from 'winston';
+import { PeerClient } from '../../src/adapters/control/peer-client';
+import { createPeerServer } from '../../src/adapters/control/peer-server';
+import { type Backup, type BackupSummary } from '../../src/core/backup/types';
+import { type WalArchiveReader } from '../../src/instance/archive/archive';
+import { BackupCatalogue } from '../../src/instance/backup/catalogue';
+import { listFilesWithChecksums } from '../../src/instance/backup/list-files';
+import { EarlierArchiveCopier } from '../../src/instance/major-upgrade/earlier-archive-copier';
+import { createEarlierArchiveFinder } from '../../src/instance/major-upgrade/earlier-archive-reader';
+import { eventually } from '../support/eventually';
+
+const systemIdentifier = '7';
+const key = Buffer.alloc(32, 1);
+const log = createLogger({ silent: true });
+const { signal } = new AbortController();
+const OPEN = 'open/000000010000000000000009';
+const segment = (number: number, content: string): string =>
+  `wal/0000000100000000/00000001000000000000000${number}-${createHash('sha256').update(content).digest('hex').slice(0, 32)}`;
+
+const pathOf = (volume: string, path: string): string => join(volume, systemIdentifier, path);
+const read = (volume: string, path: string): string => readFileSync(pathOf(volume, path), 'utf8');
+
+function write(volume: string, path: string, content: string): void {
+  mkdirSync(dirname(pathOf(volume, path)), { recursive: true });
+  writeFileSync(pathOf(volume, path), content);
+}
+
+async function dump(volume: string, id: string): Promise<void> {
+  const at = '2020-01-01T00:00:00.000Z';
+  const backup: Backup = {
+    ...({ method: 'dump', format: 'plain', compression: 'none', because: 'a test' } as const),
+    ...{ id, cluster: 'orders', server: 'pg2', systemIdentifier, postgresVersion: '17.6' },
+    ...{ parent: null, wal: null, spec: null, startedAt: at, stoppedAt: at, bytes: 5 },
+  };
+  const catalogue = await BackupCatalogue.open({ volume, systemIdentifier });
+  await catalogue.withWorkDirectory('backup', id, async (directory) => {
+    writeFileSync(join(directory, 'rows'), `rows ${id}`);
+    await catalogue.commit(
+      directory,
+      backup,
+      await listFilesWithChecksums(directory, new Map(), signal),
+    );
+  });
+}
+
+describe("copies of a retired system's archive", () => {
+  let [own, peer] = ['', ''];
+  let current: string | undefined;
+  let listed: BackupSummary[];
+  let server: Server;
+  let peers: PeerClient;
+  let copier: EarlierArchiveCopier;
+  const run = (progress = (): void => undefined): Promise<void> => copier.run({ signal, progress });
+  const copiedFrom = (): unknown => copier.report().copiedArchives?.[0]?.from;
+
+  beforeEach(async () => {
+    own = mkdtempSync(join(tmpdir(), 'pgswarm-earlier-'));
+    peer = mkdtempSync(join(tmpdir(), 'pgswarm-earlier-'));
+    [current, listed] = ['8', []];
+    server = createPeerServer({
+      ...{
+        cluster: 'orders',
+        server: 'pg2',
+        key,
+        log,
+        backups: null as never,
+        archive: null as never,
+      },
+      onPromise: () => ({ promised: true }),
+      findEarlierArchive: createEarlierArchiveFinder(peer, () => current, log),
+    }).listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    const { port } = server.address() as AddressInfo;
+    const resolve = (name: string) => Promise.resolve(name === 'down' ? [] : ['127.0.0.1']);
+    peers = new PeerClient({ cluster: 'orders', key, port, resolve });
+    const stored = () => Promise.resolve({ systemIdentifier: '8' } as WalArchiveReader);
+    copier = new EarlierArchiveCopier(
+      {
+        environment: { archiveVolume: own },
+        archive: { stored, isPaused: false },
+        backups: { listed },
+        peers,
+        log,
+      },
+      () => undefined,
+    );
+    copier.follow([systemIdentifier], ['down', 'pg2']);
+    await dump(peer, 'a');
+    write(peer, segment(1, 'one'), 'one');
+  });
+
+  afterEach(() => {
+    peers.close();
+    server.closeAllConnections();
+    server.close();
+    for (const volume of [own, peer]) rmSync(volume, { recursive: true, force: true });
+  });
+
+  it('copies backups and WAL with its times, and later additions', async () => {
+    utimesSync(pathOf(peer, segment(1, 'one')), 1000, 1000);
+    write(peer, 'upgrades/1-6-1-7', '');
+    await run();
+    expect(copiedFrom()).to.deep.equal(['pg2']);
+    expect(read(own, 'backups/a/rows')).to.equal('rows a');
+    expect(read(own, 'upgrades/1-6-1-7')).to.equal('');
+    expect(statSync(pathOf(own, segment(1, 'one'))).mtimeMs).to.equal(1_000_000);
+    write(peer, segment(2, 'two'), 'two');
+    await run();
+    expect(read(own, segment(2, 'two'))).to.equal('two');
+  });
+
+  for (const [mine, theirs] of [
+    ['ab', 'abc'],
+    ['abc', 'ab'],
+  ] as const) {
+    it(`keeps the longer open segment if its own has ${mine.length} bytes`, async () => {
+      write(own, OPEN, mine);
+      write(peer, OPEN, theirs);
+      await run();
+      expect(read(own, OPEN)).to.equal('abc');
+    });
+  }
+
+  it('quarantines corrupt WAL, and passes over a damaged backup', async () => {
+    write(peer, segment(1, 'one'), 'two');
+    write(peer, 'backups/a/rows', 'rows ?');
+    await dump(peer, 'b');
+    expect(await run().catch(String)).to.include('from pg2');
+    expect(copiedFrom()).to.deep.equal([]);
+    await eventually(() => run());
+    expect(copiedFrom()).to.deep.equal(['pg2']);
+    expect(readdirSync(pathOf(own, 'backups'))).to.deep.equal(['b']);
+    expect(readdirSync(pathOf(own, 'corrupt'))).to.have.length(1);
+    expect(readdirSync(pathOf(own, ''))).not.to.include('wal');
+  });
+
+  it('repairs a backup that is marked as damaged', async () => {
+    await run();
+    write(own, 'backups/a/rows', 'rows ?');
+    await BackupCatalogue.view({ volume: own, systemIdentifier }).markDamaged('a', 'a test');
+    await run();
+    expect(read(own, 'backups/a/rows')).to.equal('rows a');
+  });
+
+  it('waits for a peer that is starting or still uses the system', async () => {
+    for (current of [undefined, systemIdentifier]) {
+      await run();
+      expect([copiedFrom(), readdirSync(own)]).to.deep.equal([[], []]);
+    }
+  });
+
+  it('leaves space for the next backup of the current system', async () => {
+    listed.push({ bytes: 2 ** 52 } as BackupSummary);
+    expect(await run().catch(String)).to.include('not enough disk space');
+    expect(copiedFrom()).to.deep.equal([]);
+  });
+
+  it('stops when the archive expires', async () => {
+    await run(() => copier.follow([], ['pg2']));
+    expect(readdirSync(pathOf(own, 'backups'))).to.deep.equal([]);
+  });
+
+  it('does not recreate an archive that the peer has deleted', async () => {
+    rmSync(pathOf(peer, ''), { recursive: true });
+    await run();
+    expect([copiedFrom(), readdirSync(own)]).to.deep.equal([['pg2'], []]);
+  });
+});
