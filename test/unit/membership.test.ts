@@ -338,6 +338,28 @@ describe('a removed server', () => {
     expect(decide(withReport(recorded, 'pg2', { backups: [] })).rule).to.equal('member-release');
   });
 
+  it('stays while it opens its archive, if it was removed during a restart', () => {
+    const copied = withReport(removed, 'pg1', { archive: archive(['pg2']) });
+    const ruleWith = (report: Parameters<typeof withReport>[2]): string =>
+      decide(withReport(copied, 'pg2', { archive: archive([]), ...report })).rule;
+    const worker = { name: 'disk-space', lastSuccessAgeMs: null, failure: null };
+    expect(ruleWith({ archive: null, workers: [worker] })).to.equal('member-retained');
+    for (const name of ['backup-catalogue', 'upgrade-history']) {
+      expect(ruleWith({ workers: [{ ...worker, name }] })).to.equal('member-retained');
+      const listed = { ...worker, name, lastSuccessAgeMs: 0 };
+      expect(ruleWith({ workers: [listed] })).to.equal('member-release');
+    }
+  });
+
+  it('stays while a backup that is too old for a report cannot be copied', () => {
+    const backups = Array.from({ length: 50 }, (_, index) => ({ ...backup, id: `${index}` }));
+    const copied = withReport(withReport(removed, 'pg2', { backups }), 'pg1', { backups });
+    expect(decide(copied).rule).to.equal('member-release');
+    const failure = { reason: 'NoRoom', message: 'no space', forMs: 0 } as const;
+    const workers = [{ name: 'backup-copy', lastSuccessAgeMs: null, failure }];
+    expect(reasonOf(withReport(copied, 'pg1', { workers }))).to.include('could not copy');
+  });
+
   describe('with backups from before a major upgrade', () => {
     const unlisted = { version: 17, installed: [17], canLink: true } as const;
     const earlier = { id: backup.id, systemIdentifier: '1', postgresVersion: '16.5' };
@@ -350,7 +372,7 @@ describe('a removed server', () => {
     );
 
     it('stays until they expire, unless a remaining server has them', () => {
-      expect(reasonOf(holding)).to.match(/20260101T000000Z.*16.5.*docker service rm/);
+      expect(reasonOf(holding)).to.match(/16.5.*20260101T000000Z.*docker service rm/);
       const recorded = afterRecord(holding);
       const ruleWith = (name: string, report: Parameters<typeof withReport>[2]): string =>
         decide(withReport(recorded, name, report)).rule;
@@ -359,6 +381,21 @@ describe('a removed server', () => {
       expect(ruleWith('pg1', { majorUpgrade })).to.equal('member-release');
       const expired = { ...unlisted, earlierBackups: [] };
       expect(ruleWith('pg2', { majorUpgrade: expired })).to.equal('member-release');
+    });
+
+    const copying = (from: readonly string[]): Parameters<typeof withReport>[2] => ({
+      majorUpgrade: { ...majorUpgrade, copiedArchives: [{ systemIdentifier: '1', from }] },
+    });
+
+    it('stays until their WAL has been copied too', () => {
+      const offering = withReport(holding, 'pg2', copying([]));
+      expect(reasonOf(withReport(offering, 'pg1', copying([])))).to.include('not been copied');
+      expect(decide(withReport(offering, 'pg1', copying(['pg2']))).rule).to.equal('member-release');
+    });
+
+    it('is removed in a plan, which expects the copy', () => {
+      const offering = withReport(pair, 'pg2', { ...copying([]), archive: archive([]) });
+      expect(stepsOf(offering, { servers: [pg1] })).to.include('remove pg2');
     });
 
     it('gives its port to the new primary meanwhile', () => {

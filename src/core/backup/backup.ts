@@ -51,6 +51,9 @@ export const selectReportedEarlierBackups = <Each extends Pick<BackupSummary, 'm
     )
     .slice(-REPORTED_BACKUPS.total);
 
+export const mayOmitBackups = (reported: readonly unknown[]): boolean =>
+  reported.length >= REPORTED_BACKUPS.recent;
+
 /** Whether a server may have a dump that is too old for its report. */
 export const mayOmitDump = (reported: readonly Pick<BackupSummary, 'id'>[], id: string): boolean =>
-  reported.length >= REPORTED_BACKUPS.recent && reported.every((each) => id < each.id);
+  mayOmitBackups(reported) && reported.every((each) => id < each.id);

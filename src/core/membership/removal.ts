@@ -1,4 +1,5 @@
 /** Decides whether the cluster still needs a server that has been removed from the spec. */
+import { mayOmitBackups } from '../backup/backup';
 import { type BackupSummary } from '../backup/types';
 import { failoverPriority } from '../failover/priority';
 import { describeStrandedBackup } from '../major-upgrade/earlier-backups';
@@ -36,7 +37,11 @@ export function findRemovalBlocker(server: ServerView, view: ClusterView): strin
   if (server.report === null) return findSilentServerBlocker(server, view);
   return (
     (isFailing(server, view) ? null : findReplicationBlocker(server, view)) ??
-    withGiveUpHint(findOnlyCopies(server, listRemaining(view), view), server)
+    withGiveUpHint(
+      findOnlyCopies(server, listRemaining(view), view) ??
+        (isOpeningArchives(server, view) ? 'it has not listed its archive yet' : null),
+      server,
+    )
   );
 }
 
@@ -63,6 +68,17 @@ function hasListedArchives({ report }: ServerView, { state }: ClusterView): bool
   const { canLink, earlierBackups } = report.majorUpgrade ?? {};
   const listsEarlier = canLink === true && listSystemChanges(state).length > 0;
   return catalogue?.lastSuccessAgeMs !== null && (!listsEarlier || earlierBackups !== undefined);
+}
+
+/** A server that is removed during a restart has had no chance to show that it has only copies. */
+function isOpeningArchives(server: ServerView, view: ClusterView): boolean {
+  const { archive, workers = [] } = server.report ?? {};
+  if (workers.length === 0 || isFailing(server, view)) return false;
+  // An idle server can open its archive only if the shared storage works.
+  if (archive === null) return !usesSharedStorage(view);
+  return workers
+    .filter(({ name }) => name === 'backup-catalogue' || name === 'upgrade-history')
+    .some(({ lastSuccessAgeMs, failure }) => lastSuccessAgeMs === null && failure === null);
 }
 
 const listRemaining = ({ servers }: ClusterView): readonly ServerView[] =>
@@ -150,6 +166,9 @@ export function findUncopiedFiles(
 ): string | null {
   const backup = findUncopiedBackup(server, others);
   if (backup !== undefined) return `backup ${backup.id} has not been copied from it yet`;
+  if (mayOmitBackups(server.report?.backups ?? []) && others.every(failsToCopyBackups)) {
+    return 'the other servers could not copy all backups';
+  }
   // Earlier versions do not report whose WAL they have.
   const hasWal = ({ report }: ServerView): boolean =>
     report?.archive != null && report.archive.hasWalOf?.includes(server.name) !== false;
@@ -157,6 +176,10 @@ export function findUncopiedFiles(
     ? null
     : 'its archived WAL has not been copied yet';
 }
+
+const failsToCopyBackups = ({ report }: ServerView): boolean =>
+  report === null ||
+  (report.workers ?? []).some(({ name, failure }) => name === 'backup-copy' && failure !== null);
 
 const isIntact = ({ verification }: BackupSummary): boolean => verification?.problem == null;
 
