@@ -169,7 +169,7 @@ function decideOnArchives(view: ClusterView, includesOffSite: boolean): UpgradeF
   return retained.length === 0 ? expiry : { ...expiry, retained };
 }
 
-function listExpiredArchives(view: ClusterView, includesOffSite: boolean): UpgradeFollowUp {
+export function listExpiredArchives(view: ClusterView, includesOffSite: boolean): UpgradeFollowUp {
   const { state, spec, situation } = view;
   // While an upgrade can be undone, the current system's backups may yet become obsolete.
   if (state.retiredSystems === undefined || state.majorUpgrade?.original !== undefined) return {};
@@ -179,11 +179,21 @@ function listExpiredArchives(view: ClusterView, includesOffSite: boolean): Upgra
     hasDumps: each.hasDumps || hasEarlierDump(view, each.systemIdentifier),
     isUndone: isUndoneSystem(each.systemIdentifier, state.systemIdentifier),
   }));
-  const listExpired = (current: typeof backups, rules: RetentionSpec): readonly string[] =>
+  const listExpired = (
+    current: typeof backups,
+    rules: RetentionSpec,
+    unlisted = 0,
+  ): readonly string[] =>
     retired
-      .filter((each) => hasRetiredArchiveExpired(each, current, rules, situation.now))
+      .filter((each) =>
+        hasRetiredArchiveExpired({ ...each, unlisted }, current, rules, situation.now),
+      )
       .map(({ systemIdentifier }) => systemIdentifier);
-  const expired = listExpired(backups, spec.backup.retention);
+  const expired = listExpired(
+    backups,
+    spec.backup.retention,
+    view.primary?.report?.majorUpgrade?.unreportedBackups,
+  );
   if (expired.length === 0) return {};
   if (spec.archive.remote?.retention === undefined) {
     return { expired, retired, ...(includesOffSite ? { expiredOffSite: expired } : {}) };

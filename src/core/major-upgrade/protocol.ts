@@ -92,5 +92,7 @@ export interface MajorUpgradeReport {
     readonly systemIdentifier: string;
     readonly from: readonly string[];
   }[];
+  /** The physical backups since the last upgrade or undo that the report's `backups` omits. */
+  readonly unreportedBackups?: number;
   readonly finished?: { readonly systemIdentifier: string; readonly warnings: readonly string[] };
 }

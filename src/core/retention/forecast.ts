@@ -2,6 +2,8 @@
 import { selectBaseBackups } from '../archive/backups';
 import { DEFAULT_WAL_SEGMENT_BYTES } from '../archive/wal-files';
 import { type BackupSummary } from '../backup/types';
+import { listExpiredArchives } from '../major-upgrade/assignment';
+import { listEarlierBackups } from '../major-upgrade/earlier-backups';
 import { byTimelineThenLsn } from '../postgres/position';
 import { isOffSiteLocationLeft } from '../remote/spec';
 import { type OffSiteRetentionSpec } from '../remote/types';
@@ -61,10 +63,34 @@ export function forecastDeletions(before: Spec, view: ClusterView): readonly Spe
       : [...new Map([...local, ...stored.map((each) => [each.id, each] as const)]).values()];
   return [
     ...describe('the archive volumes', [...local.values()], ({ backup }) => backup.retention),
+    ...forecastEarlierArchives(before, view, 'expired'),
     ...(isOffSiteLocationLeft(before.archive.remote, view.spec.archive.remote)
       ? []
-      : describe('the off-site store', offSite, effectiveOffSiteRetention)),
+      : [
+          ...describe('the off-site store', offSite, effectiveOffSiteRetention),
+          ...forecastEarlierArchives(before, view, 'expiredOffSite'),
+        ]),
   ];
+}
+
+function forecastEarlierArchives(
+  before: Spec,
+  view: ClusterView,
+  field: 'expired' | 'expiredOffSite',
+): readonly SpecChangeImpact[] {
+  const [old = [], next = []] = [before, view.spec].map(
+    (spec) => listExpiredArchives({ ...view, spec }, true)[field],
+  );
+  const backups = listEarlierBackups(view).filter(({ on, offSite }) =>
+    field === 'expired' ? on.length > 0 : offSite === true,
+  );
+  const place = field === 'expired' ? 'the archive volumes' : 'the off-site store';
+  return next.flatMap((system) => {
+    const newest = backups.findLast(({ systemIdentifier }) => systemIdentifier === system);
+    if (newest === undefined || old.includes(system)) return [];
+    const text = `the whole archive of PostgreSQL ${newest.postgresVersion}, up to backup ${newest.id}, will be deleted from ${place}`;
+    return { isFinal: true, text };
+  });
 }
 
 /** Reports have no timeline history. A backup counts as abandoned if a later timeline has an earlier one. */

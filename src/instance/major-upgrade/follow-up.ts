@@ -5,6 +5,7 @@ import {
   type UpgradeFollowUp,
   type EarlierBackup,
 } from '../../core/major-upgrade/protocol';
+import { countUnreportedBackups } from '../../core/major-upgrade/expiry';
 import { type Report } from '../../core/protocol';
 import { type ActionDependencies } from '../action-context';
 import { type AssignmentUpdate, type InstanceComponent } from '../instance-component';
@@ -105,7 +106,10 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
   }
 
   report(): Pick<Report, 'majorUpgrade'> {
-    const { programs, state } = this.#dependencies;
+    const { programs, state, backups } = this.#dependencies;
+    const change = this.#order.changes?.at(-1);
+    const unreportedBackups =
+      change === undefined ? 0 : countUnreportedBackups(backups.listed, change.atMs);
     const { upgradeAttempt } = state.values;
     return {
       majorUpgrade: {
@@ -115,6 +119,7 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
         ...this.#undoCopier.report(),
         ...this.#keptData.report(),
         ...this.#archiveCopier.report(),
+        ...(unreportedBackups === 0 ? {} : { unreportedBackups }),
         ...(this.#history?.key === this.#historyKey
           ? { earlierBackups: this.#history.backups }
           : {}),
