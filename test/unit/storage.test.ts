@@ -274,6 +274,29 @@ describe('storage locations', () => {
       expect((await reclone(copied, 'pg2')).text).not.to.include('warning');
     });
 
+    for (const [name, changes, options] of [
+      ['a reclone', {}, []],
+      ['--replace-data', {}, ['--replace-data']],
+      ['a move of the data', { storage: { data: DISK } }, []],
+    ] as const) {
+      it(`waits for the same copies if ${name} changes the node`, async () => {
+        const servers = spec().servers.map((each) =>
+          each.name === 'pg2' ? { ...each, ...changes, node: { hostname: 'n3' } } : each,
+        );
+        const holding = { backups: [BACKUP], archive: ARCHIVE };
+        const moving = withReport(withSpec(pair, { servers }), 'pg2', holding);
+        const copying = await reclone(
+          withReport(moving, 'pg1', { archive: ARCHIVE }),
+          'pg2',
+          ...options,
+        );
+        expect(copying.text).to.include('repeat the command later');
+        expect(copying.after.state).to.deep.equal(pair.state);
+        const copied = await reclone(withReport(moving, 'pg1', holding), 'pg2', ...options);
+        expect(copied.after.state).not.to.deep.equal(pair.state);
+      });
+    }
+
     it('warns about the only copy of a backup from before a major upgrade', async () => {
       const earlierBackups = [{ ...BACKUP, systemIdentifier: '1', postgresVersion: '16.5' }];
       const majorUpgrade = { version: 17, installed: [17], earlierBackups };

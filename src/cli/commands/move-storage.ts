@@ -15,7 +15,8 @@ import {
 } from '../../core/storage/location';
 import { beginStorageMove } from '../../core/transitions/storage';
 import { findUncopiedFiles } from '../../core/membership/removal';
-import { type LoadedCluster } from '../cluster';
+import { findPendingNode } from '../../core/membership/placement';
+import { loadCluster, type LoadedCluster } from '../cluster';
 import { waitForCluster } from '../wait';
 import { requireConfirmation } from '../confirm';
 import { createCommandError } from '../exit';
@@ -55,7 +56,9 @@ export async function requestStorageMove(ports: CliPorts, options: MoveOptions):
   assertCanMove(state, name);
   await assertOperatorSupports(ports, spec);
   await assertServersReady(ports, cluster, name);
-  if (kinds.includes('archive')) await awaitArchiveCopies(ports, cluster, name);
+  const leavesArchive =
+    kinds.includes('archive') || (await findNewNode(ports, cluster, name)) !== null;
+  if (leavesArchive) await awaitArchiveCopies(ports, cluster, name);
   if (options.yes !== true) {
     const blocked = explainBlockedCommits(state, spec, name);
     const warning = `${name} will be stopped to move ${change}. The contents will be copied from the other servers.${blocked === null ? '' : ` ${blocked} until ${name} is streaming again.`}`;
@@ -76,6 +79,17 @@ export async function requestStorageMove(ports: CliPorts, options: MoveOptions):
   return true;
 }
 
+/** The node to which a reclone would move a running server, without its archive. */
+export async function findNewNode(
+  ports: CliPorts,
+  cluster: string,
+  name: string,
+): Promise<string | null> {
+  const { view } = await loadCluster(ports, cluster);
+  const server = view.servers.find((each) => each.name === name);
+  return server === undefined ? null : (findPendingNode(server, view)?.hostname ?? null);
+}
+
 const COPY_WAIT_MS = 120_000;
 
 const hasWorkingArchive = ({ report }: ServerView): boolean =>
@@ -83,7 +97,11 @@ const hasWorkingArchive = ({ report }: ServerView): boolean =>
   (report.workers ?? []).every(({ failure }) => failure === null);
 
 /** The new archive is filled from the other servers. A failing disk must still be replaceable. */
-async function awaitArchiveCopies(ports: CliPorts, cluster: string, name: string): Promise<void> {
+export async function awaitArchiveCopies(
+  ports: CliPorts,
+  cluster: string,
+  name: string,
+): Promise<void> {
   const findUncopied = ({ view }: LoadedCluster): string | null => {
     const { servers } = view;
     const own = servers.find((each) => each.name === name);
@@ -119,7 +137,7 @@ async function awaitArchiveCopies(ports: CliPorts, cluster: string, name: string
   );
 }
 
-export function warnAboutStrandedBackup(ports: CliPorts, view: ClusterView, name: string): void {
+function warnAboutStrandedBackup(ports: CliPorts, view: ClusterView, name: string): void {
   const server = view.servers.find((each) => each.name === name);
   const stranded = server === undefined ? null : describeStrandedBackup(server, view);
   if (stranded === null) return;

@@ -12,8 +12,7 @@ import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest, type UserRequest } from '../submit-request';
 import { requireServer, explainBlockedCommits } from '../servers';
-import { requestStorageMove, warnAboutStrandedBackup } from './move-storage';
-import { findPendingNode } from '../../core/membership/placement';
+import { awaitArchiveCopies, findNewNode, requestStorageMove } from './move-storage';
 
 export interface RecloneOptions {
   readonly yes?: boolean;
@@ -55,9 +54,15 @@ async function recloneInPlace(
   const isReplacing = options.replaceData === true;
   if (isReplacing) assertRecloneSupported(await loadCluster(ports, cluster), server);
   else assertVolumeRecorded(state, server);
+  const node = await findNewNode(ports, cluster, server);
+  if (node !== null) await awaitArchiveCopies(ports, cluster, server);
+  const move =
+    node === null
+      ? ''
+      : ` ${server} will be stopped and moved to ${node}.${blockedCommitsWarning(state, spec, server)}`;
   const warning = isReplacing
     ? `PostgreSQL on ${server} will be stopped and its data replaced with a fresh copy from the primary. Any data that exists only on ${server} will be lost.${blockedCommitsWarning(state, spec, server)}`
-    : `${server} will be recloned from the primary. Any data that exists only on its old volume will be lost.${await describeNodeChange(ports, { spec, state }, server)}`;
+    : `${server} will be recloned from the primary. Any data that exists only on its old volume will be lost.${move}`;
   if (options.yes !== true) await requireConfirmation(ports, { warning, expectedInput: server });
   await submitRequest(
     ports,
@@ -125,21 +130,6 @@ async function cancel(ports: CliPorts, cluster: string, server: string): Promise
       : `Reclone cancelled. ${server} will keep its existing data unless the new copy has already replaced it.`,
   );
   return EXIT_SUCCESS;
-}
-
-/** Warns that a running server will be stopped, because its declared node has changed. */
-async function describeNodeChange(
-  ports: CliPorts,
-  { spec, state }: { readonly spec: Spec; readonly state: ClusterState | null },
-  name: string,
-): Promise<string> {
-  const { view } = await loadCluster(ports, spec.cluster);
-  const server = view.servers.find((each) => each.name === name);
-  const node = server === undefined ? null : findPendingNode(server, view);
-  if (node !== null) warnAboutStrandedBackup(ports, view, name);
-  return node === null
-    ? ''
-    : ` ${name} will be stopped and moved to ${node.hostname}.${blockedCommitsWarning(state, spec, name)}`;
 }
 
 function blockedCommitsWarning(state: ClusterState | null, spec: Spec, server: string): string {
