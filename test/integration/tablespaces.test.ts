@@ -139,6 +139,38 @@ describe('tablespaces with PostgreSQL', function () {
     await expectSame('pg1', 'price');
   });
 
+  it('are rewound despite other files in their location, once those are readable', async () => {
+    const entries = (['pg1', 'pg2'] as const).map((name) => {
+      const location = join(servers.at(name).volume, 'tablespaces', 'fast');
+      return [join(location, 'lost+found'), join(location, 'README')] as const;
+    });
+    for (const [directory, file] of entries) {
+      mkdirSync(directory, { mode: 0o700 });
+      writeFileSync(file, '');
+    }
+    for (const [from, to] of [
+      ['pg2', 'pg1'],
+      ['pg1', 'pg2'],
+    ] as const) {
+      await servers.stop(to);
+      await primary("insert into price values (0, 'lost')");
+      await servers.at(from).die();
+      await servers.promote(to);
+      await servers.at(from).start();
+      if (from === 'pg2') {
+        // pg_rewind itself reads every directory.
+        servers.tellToFollow(from);
+        await servers.until(from, ({ problem }) =>
+          /could not run pg_rewind.*lost\+found/.test(problem?.message ?? ''),
+        );
+        for (const [directory] of entries) rmSync(directory, { recursive: true });
+      }
+      await servers.follow(from);
+      await expectSame(from, 'price');
+    }
+    for (const path of entries.flat()) rmSync(path, { recursive: true, force: true });
+  });
+
   it('outside the data volume stop a standby with an error until the directory exists', async () => {
     const elsewhere = '/tmp/pgswarm-elsewhere';
     await servers.stop('pg1');

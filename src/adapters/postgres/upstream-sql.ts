@@ -4,7 +4,8 @@ export const UPSTREAM_APPLICATION_NAME = 'pgswarm rejoin';
 
 /**
  * Queries the size of the upstream's data and WAL. The query calls only the functions in
- * `REPLICATION_FUNCTIONS`, so the replication role needs no additional privileges.
+ * `REPLICATION_FUNCTIONS`, so the replication role needs no additional privileges. Other entries in a
+ * tablespace location, such as `lost+found`, may not be readable directories.
  */
 export const UPSTREAM_SIZE_SQL = `
 select
@@ -13,10 +14,12 @@ select
             union all
            select 'pg_tblspc/' || oid || '/' || version
              from pg_ls_dir('pg_tblspc', true, false) oid,
-                  pg_ls_dir('pg_tblspc/' || oid, true, false) version) place,
+                  pg_ls_dir('pg_tblspc/' || oid, true, false) version
+            where version ~ '^PG_[0-9]+_[0-9]+$') place,
           pg_ls_dir(folder, true, false) database,
           pg_ls_dir(folder || '/' || database, true, false) name,
-          pg_stat_file(folder || '/' || database || '/' || name, true) file)::text as data_bytes,
+          pg_stat_file(folder || '/' || database || '/' || name, true) file
+    where database ~ '^[0-9]+$')::text as data_bytes,
   (select count(*) * pg_size_bytes(current_setting('wal_segment_size'))
      from pg_ls_dir('pg_wal', true, false) name where length(name) = 24)::text as wal_bytes`;
 

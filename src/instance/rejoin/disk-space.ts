@@ -1,7 +1,8 @@
 /** Checks the free space on the data volume before an operation that could fill it. */
 import { readdir, stat, statfs } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
+import { isTablespaceVersionDirectory } from '../../adapters/postgres/tablespaces';
 import { OperatingError } from '../../core/errors';
 import { type Reason } from '../../core/reasons';
 
@@ -39,12 +40,15 @@ export async function requireDataVolumeSpace(
 
 /**
  * Total size of a directory tree. Follows symlinks in order to include tablespaces, and ignores
- * files that are deleted concurrently.
+ * files that are deleted concurrently. Entries of a tablespace location that do not belong to PostgreSQL
+ * are skipped, because they may be unreadable.
  */
 export async function measureDirectorySize(path: string): Promise<number> {
   const entries = await readdir(path, { withFileTypes: true }).catch(fallbackIfNotFound([]));
+  const isLocation = basename(dirname(path)) === 'pg_tblspc';
   let bytes = 0;
   for (const entry of entries) {
+    if (isLocation && !isTablespaceVersionDirectory(entry.name)) continue;
     const inner = join(path, entry.name);
     const found = entry.isDirectory() ? entry : await stat(inner).catch(fallbackIfNotFound(null));
     if (found?.isDirectory() === true) bytes += await measureDirectorySize(inner);
