@@ -1,6 +1,7 @@
 /** Tests how settings are rejected, deferred and rolled back on real servers. */
+import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
+import { chmodSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -19,6 +20,16 @@ import { primaryWith, settingsWith } from './support/assignments';
 
 const CLUSTER = 'orders';
 const SMALL = { shared_buffers: '32MB', max_connections: '40' };
+/** The first value of each parameter is its default. */
+const RELOADABLE: Readonly<Record<string, readonly string[]>> = {
+  synchronous_commit: ['on', 'off', 'local'],
+  fsync: ['on', 'off'],
+  full_page_writes: ['on', 'off'],
+  autovacuum: ['on', 'off'],
+  hot_standby_feedback: ['off', 'on'],
+  wal_keep_size: ['128MB', '0', '1GB'],
+  work_mem: ['4MB', '7MB'],
+};
 
 const pendingOf = ({ postgres }: Report): readonly string[] =>
   'pendingRestart' in postgres ? postgres.pendingRestart : [];
@@ -267,5 +278,60 @@ describe('changing the settings of running servers', () => {
     const { settings } = await restart('pg1', { ...SMALL, huge_pages: 'on' });
     expect(settings?.refused?.reason).to.equal('SettingsRolledBack');
     for (const name of names) expect(await pg1.sql(`show ${name}`), name).to.equal('on');
+  });
+
+  it('keeps reloaded settings through random reloads, restarts and failed starts', async () => {
+    const random = new Random(Number(process.env['SEED'] ?? 1)).fork('rollbacks');
+    const steps: string[] = [];
+    for (let step = 0; step < Number(process.env['STEPS'] ?? 12); step += 1) {
+      const reloadable = Object.fromEntries(
+        Object.entries(RELOADABLE)
+          .filter(() => random.chance(0.7))
+          .map(([name, values]) => [name, random.pick(values)]),
+      );
+      const canStart = random.chance(0.5);
+      const parameters = { ...SMALL, ...reloadable, ...(canStart ? {} : { huge_pages: 'on' }) };
+      const name = random.pick(['pg1', 'pg2'] as const);
+      const server = { pg1, pg2 }[name];
+      const event = random.pick(['reload', 'restart', 'crash']);
+      steps.push(`${event} ${name}${canStart ? '' : ' with huge pages'}`);
+      tell(parameters);
+      await leader.until(name, ({ settings }) => settings?.generation === generation);
+      if (event === 'restart') await restart(name, parameters);
+      if (event === 'crash') {
+        const postmaster = server.postmasterPid;
+        process.kill(postmaster, 'SIGQUIT');
+        await eventually(async () => {
+          await server.sql('select');
+          expect(server.postmasterPid).not.to.equal(postmaster);
+        });
+      }
+      const shown = await server.sql(
+        `select json_object_agg(name, current_setting(name))
+           from unnest('{${Object.keys(RELOADABLE).join()}}'::text[]) name`,
+      );
+      const defaults = Object.entries(RELOADABLE).map(([each, [value]]) => [each, value] as const);
+      expect(JSON.parse(shown), steps.join(', ')).to.deep.equal({
+        ...Object.fromEntries(defaults),
+        ...reloadable,
+      });
+    }
+  });
+
+  it('rolls back a reloaded setting that prevents the next start', async () => {
+    await restart('pg1', SMALL);
+    // The file disappears after the settings have passed their check.
+    const [key, certificate] = [join(root, 'tls', 'key'), join(root, 'tls', 'ca')];
+    mkdirSync(join(root, 'tls'));
+    const request = 'req -x509 -newkey rsa:2048 -nodes -subj /CN=ca'.split(' ');
+    execFileSync('openssl', [...request, '-keyout', key, '-out', certificate], { stdio: 'pipe' });
+    const parameters = { ...SMALL, ssl_ca_file: certificate, max_connections: '39' };
+    tell(parameters);
+    await leader.until('pg1', ({ settings }) => settings?.generation === generation);
+    rmSync(certificate);
+    const postmaster = pg1.postmasterPid;
+    process.kill(postmaster, 'SIGQUIT');
+    await leader.until('pg1', (each) => isPrimary(each) && pg1.postmasterPid !== postmaster);
+    expect(await pg1.sql('show ssl_ca_file')).to.equal('');
   });
 });

@@ -302,20 +302,6 @@ export function applyRequiredStandbyLimits(primary: HotStandbyLimits, text: stri
   return `${text}${joinConfigLines(['', '# what the primary has', ...renderParameterLines(mapValues(raised, String))])}`;
 }
 
-/** These parameters protect data, can change with a reload, and never prevent a start. */
-const PROTECTIVE_LINE =
-  /^(?:fsync|full_page_writes|synchronous_commit|recovery_min_apply_delay) = .*\n/gm;
-
-/**
- * Renders the `pgswarm.conf` to try if `current` fails, from the one of the last successful start, which
- * can be months old. Returns null if it would make no difference.
- */
-export function renderFallbackSettings(kept: string, current: string): string | null {
-  const rest = kept.replaceAll(PROTECTIVE_LINE, '');
-  if (rest === current.replaceAll(PROTECTIVE_LINE, '')) return null;
-  return [rest, ...(current.match(PROTECTIVE_LINE) ?? [])].join('');
-}
-
 /** Reads the limits from a configuration file. The last assignment of each name wins. */
 const limitsIn = (text: string): Parameters =>
   Object.fromEntries(

@@ -4,7 +4,7 @@
  */
 import { checkHba, checkSettings } from '../../adapters/postgres/check-configuration';
 import { readHotStandbyLimits } from '../../adapters/postgres/control-data';
-import { OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { type HotStandbyLimits } from '../../core/postgres/limits';
 import { type InstanceSettings, type PostgresReport } from '../../core/protocol';
 import { renderHba, renderRestoreInspectionHba } from '../../core/postgres/hba-file';
@@ -15,7 +15,7 @@ import {
   hasStandbySignal,
   raiseHotStandbyLimits,
   restorePreviousHbaFile,
-  restoreFallbackSettings,
+  readFallbackSettings,
   writeHbaFile,
   writePostgresSettings,
 } from './data-directory';
@@ -88,6 +88,9 @@ const SETTINGS_FAILURE_CODES: readonly Reason[] = [
   'SharedMemoryRefused',
 ];
 
+const mayBeCausedBySettings = (error: unknown): error is OperatingError =>
+  error instanceof OperatingError && SETTINGS_FAILURE_CODES.includes(error.code);
+
 interface Start {
   readonly starting: (how: { readonly hasOtherSettings: boolean }) => Promise<void>;
   /** Cancels the wait for PostgreSQL to start. */
@@ -96,15 +99,20 @@ interface Start {
 
 /**
  * Retries a failed start with the previous settings. If the new settings failed validation, they
- * were never installed, so the previous ones are still in place. Otherwise, the settings from the
- * last successful start are restored. In both cases, limits such as `max_connections` are raised to
+ * were never installed, so the previous ones are still in place. Otherwise, the fallback settings
+ * are tried in turn. In both cases, limits such as `max_connections` are raised to
  * the primary's current values.
  *
  * If the retry succeeds, the new settings are not used again until they change or a restart is
  * requested. If it fails too, the new settings are reinstated.
  */
 export async function startWithPreviousSettings(
-  { environment, state, log }: ActionDependencies<'environment' | 'log' | 'state'>,
+  {
+    environment,
+    machine,
+    state,
+    log,
+  }: ActionDependencies<'environment' | 'log' | 'machine' | 'state'>,
   error: unknown,
   { starting, signal }: Start,
 ): Promise<void> {
@@ -120,9 +128,9 @@ export async function startWithPreviousSettings(
     await startWithRaisedLimits();
     return;
   }
-  const isSuspect = error instanceof OperatingError && SETTINGS_FAILURE_CODES.includes(error.code);
-  const text = isSuspect ? await restoreFallbackSettings(directory) : null;
-  if (text === null || !isSuspect) throw error;
+  if (!mayBeCausedBySettings(error)) throw error;
+  const { text, fallbacks } = await readFallbackSettings(directory, machine.majorVersion);
+  if (fallbacks.length === 0) throw error;
   log.warn('Could not start PostgreSQL; retrying with the last working settings', {
     error: error.message,
   });
@@ -130,16 +138,26 @@ export async function startWithPreviousSettings(
   // server could be mistaken for one that restarted successfully with the new settings.
   const message = `${error.message}; the server is running with its previous settings`;
   state.set({ refused: { text, problem: { reason: 'SettingsRolledBack', message } } });
-  try {
-    await startWithRaisedLimits();
-  } catch (failure) {
-    // An abort only ends the wait. PostgreSQL keeps starting with the previous settings.
-    if (signal.aborted) throw failure;
-    state.set({ refused: null });
-    await writePostgresSettings(directory, text, async () => await Promise.resolve());
-    throw error;
+  for (const fallback of fallbacks) {
+    try {
+      await writePostgresSettings(directory, fallback, skipCheck);
+      await startWithRaisedLimits();
+      return;
+    } catch (failure) {
+      // An abort only ends the wait. PostgreSQL keeps starting with the previous settings.
+      if (signal.aborted) throw failure;
+      log.warn('Could not start PostgreSQL with earlier settings', {
+        error: errorMessage(failure),
+      });
+      if (!mayBeCausedBySettings(failure)) break;
+    }
   }
+  state.set({ refused: null });
+  await writePostgresSettings(directory, text, skipCheck);
+  throw error;
 }
+
+const skipCheck = async (): Promise<void> => await Promise.resolve();
 
 /**
  * Reads the primary's limits, such as `max_connections`, as of this standby's replay position. The

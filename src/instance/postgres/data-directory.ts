@@ -7,6 +7,7 @@ import {
   removeFileDurably,
   writeFileDurably,
 } from '../../adapters/postgres/durable-files';
+import { listFallbackSettings } from '../../core/postgres/fallback-settings';
 import { type HotStandbyLimits } from '../../core/postgres/limits';
 import { type SyncStandbySet } from '../../core/protocol';
 import {
@@ -16,7 +17,6 @@ import {
   parseSynchronizedStandbySlots,
   parseUpstreamConfig,
   RECOVERY_CONFIG_FILE,
-  renderFallbackSettings,
   renderMainConfig,
   renderRecoveryConfig,
   type RecoveryConfigOptions,
@@ -133,18 +133,14 @@ export async function removeFallbackSettings(directory: string): Promise<void> {
   await rm(join(directory, KEPT_SETTINGS_FILE), { force: true });
 }
 
-/**
- * Restores the settings of the last successful start. Returns the replaced text, or null if there
- * is no different version to restore.
- */
-export async function restoreFallbackSettings(directory: string): Promise<string | null> {
-  const path = join(directory, SETTINGS_FILE);
-  const current = await readTextFileIfExists(path);
+/** Returns the installed settings, and the different ones to try if PostgreSQL fails to start. */
+export async function readFallbackSettings(
+  directory: string,
+  version: number,
+): Promise<{ readonly text: string; readonly fallbacks: readonly string[] }> {
+  const text = (await readTextFileIfExists(join(directory, SETTINGS_FILE))) ?? '';
   const kept = await readTextFileIfExists(join(directory, KEPT_SETTINGS_FILE));
-  const fallback = kept === null ? null : renderFallbackSettings(kept, current ?? '');
-  if (fallback === null) return null;
-  await writeFileDurably(path, fallback);
-  return current;
+  return { text, fallbacks: kept === null ? [] : listFallbackSettings(kept, text, version) };
 }
 
 /** Raises parameters such as `max_connections` on a standby to match the primary's values. */
