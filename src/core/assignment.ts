@@ -46,6 +46,7 @@ import { findServersWithAbandonedSlots } from './replication/abandoned-slots';
 import { findDataVolumeProblem } from './servers/volume';
 import { syncStateForNewPrimary } from './replication/sync-candidates';
 import { activeRestartId } from './restarts/gate';
+import { promotableStandbys } from './restarts/rollout';
 import {
   volumeIdForTerm,
   buildIdleTask,
@@ -472,6 +473,7 @@ function primaryTask(view: ClusterView, server: ServerView): AssignedTask {
     checkpointFor: isAboutToStop ? change.id : checkpointForBackup(view),
     ...(isAboutToStop ? { isAboutToStop } : {}),
     contract: assignedLeaseContract(view),
+    ...successorField(view),
     sync: state.sync.wanted,
     ...synchronizedStandbySlots(view, server, slots),
     restartFor: activeRestartId(view, server),
@@ -480,6 +482,11 @@ function primaryTask(view: ClusterView, server: ServerView): AssignedTask {
     ...buildTimelineFields(state),
   };
 }
+
+const successorField = (view: ClusterView): { readonly hasSuccessor?: true } =>
+  view.spec.failover.mode === 'manual' && promotableStandbys(view).length > 0
+    ? { hasSuccessor: true }
+    : {};
 
 /**
  * Whether the old primary has reported that it shut down for this switchover and will stay down

@@ -203,7 +203,7 @@ export class Instance {
   }
 
   /**
-   * Begins shutting down. A primary with peers first requests a switchover, so that a planned node
+   * Begins shutting down. A primary with standbys first requests a switchover, so that a planned node
    * shutdown does not cause a failover. A second call stops PostgreSQL without waiting.
    */
   terminate(): void {
@@ -365,7 +365,7 @@ export class Instance {
   get #canSwitchOver(): boolean {
     const task = this.#state.values.assignment?.task;
     const isPrimary = task?.kind === 'primary' && this.#runtime.postgres.report.state === 'primary';
-    return isPrimary && (task.contract?.peers.length ?? 0) > 0;
+    return isPrimary && (task.hasSuccessor === true || (task.contract?.peers.length ?? 0) > 0);
   }
 
   get #shutdownPreparationMs(): number {

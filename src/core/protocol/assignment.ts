@@ -132,6 +132,8 @@ export type AssignedTask =
       readonly isAboutToStop?: true;
       /** The lease settings, or null if no lease is required (`failover.mode: manual`). */
       readonly contract: LeaseContract | null;
+      /** Set if there is no lease, and thus no list of peers, but a standby could take over in a switchover. */
+      readonly hasSuccessor?: true;
       readonly sync: SyncStandbySet | null;
       /**
        * The ID of a restart request. The instance restarts PostgreSQL once per ID and reports when
