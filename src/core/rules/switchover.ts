@@ -32,6 +32,7 @@ import {
 } from './promotion';
 import { findSwitchoverBlocker, measureReplayLag } from '../failover/switchover-blocker';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { promotableStandbys } from '../restarts/rollout';
 import { formatNameList } from '../postgres/contents';
 
 /** With at most this much replication lag, the target catches up within milliseconds. */
@@ -239,7 +240,7 @@ function measureAbortedSwitchoverDowntime({
  * accepts writes during this phase.
  */
 function obstacleBeforeStop(found: ActiveRoleChange, view: ClusterView): string | null {
-  const { change, from, to, phaseAgeMs, stalledMs } = found;
+  const { change, from, to, stalledMs } = found;
   const { timeoutMs } = view.spec.switchover;
   const isCheckpointed = from?.report?.checkpointedFor === change.id;
   if (stalledMs > CHECKPOINT_TIMEOUT_MS) {
@@ -247,7 +248,7 @@ function obstacleBeforeStop(found: ActiveRoleChange, view: ClusterView): string 
       ? `${change.to} did not catch up with ${change.from} within five minutes`
       : 'the CHECKPOINT made no progress for five minutes';
   }
-  if (phaseAgeMs <= timeoutMs || !hasReportGracePeriodElapsed(view)) return null;
+  if (mayWaitForTarget(found, view) || !hasReportGracePeriodElapsed(view)) return null;
   if (to === null) return 'the switchover target is no longer in the spec';
   const blocker = findSwitchoverBlocker(view, to);
   // The checkpoint itself causes lag, so lag counts only if it persists afterwards.
@@ -256,6 +257,16 @@ function obstacleBeforeStop(found: ActiveRoleChange, view: ClusterView): string 
     ? null
     : blocker.because;
 }
+
+const mayWaitForTarget = (found: ActiveRoleChange, view: ClusterView): boolean =>
+  found.phaseAgeMs <= view.spec.switchover.timeoutMs && !delaysEvacuation(found, view);
+
+/** A primary that is shutting down cannot wait for a lost target if another standby can take over. */
+const delaysEvacuation = ({ from, to }: ActiveRoleChange, view: ClusterView): boolean =>
+  from?.report?.isLeaving === true &&
+  promotableStandbys(view).some(
+    (each) => each !== to && findSwitchoverBlocker(view, each) === null,
+  );
 
 function isClose({ from, to }: ActiveRoleChange, { spec }: ClusterView): boolean {
   if (from?.asPrimary == null || to?.asStandby == null) return false;
