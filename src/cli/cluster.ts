@@ -190,6 +190,9 @@ export function convertObservationToLocalClock(
     ...(observation.phaseProgressedAtMs === undefined
       ? {}
       : { phaseProgressedAtMs: shift(observation.phaseProgressedAtMs) }),
+    ...(observation.requestSinceMs === undefined
+      ? {}
+      : { requestSinceMs: shift(observation.requestSinceMs) }),
     grants: observation.grants.map((each) => ({ ...each, endsAtMs: shift(each.endsAtMs) })),
     acceptedAtMs: shiftIfAny(observation.acceptedAtMs),
     obeyingSinceMs: shiftIfAny(observation.obeyingSinceMs),

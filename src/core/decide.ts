@@ -39,6 +39,7 @@ import { imageRules } from './rules/image';
 import { drillScheduleRules } from './rules/drill-schedule';
 import { scratchRestoreRules } from './rules/scratch-restores';
 import { switchoverRequestRules } from './rules/request';
+import { requestExpiryRules } from './rules/request-expiry';
 import { disasterRecoveryRules } from './rules/recovery';
 import { restoreRules } from './rules/restore';
 import { switchoverRules } from './rules/switchover';
@@ -62,6 +63,7 @@ export const RULES: readonly Rule[] = [
   ...restoreRules,
   ...sharedStorageRules,
   ...promotionRules,
+  ...requestExpiryRules,
   ...failoverRules,
   ...promotionWaitRules,
   ...failoverEligibilityRules,

@@ -19,6 +19,8 @@ export interface ClusterObservation {
   readonly phaseSinceMs: number | null;
   /** When the primary last reported checkpoint progress during that phase, if it has. */
   readonly phaseProgressedAtMs?: number;
+  /** When this operator first saw the pending promotion request, if there is one. */
+  readonly requestSinceMs?: number;
   /**
    * The write downtime, or null if it was not observed. It runs from the old primary's stop until
    * commits are acknowledged again. If commits are still waiting for a synchronous standby, the

@@ -339,6 +339,8 @@ export interface PromotionRequest {
    * this.
    */
   readonly primaryIsDead: boolean;
+  /** How long the command waits for the promotion to start. Absent in requests of earlier releases. */
+  readonly waitMs?: number;
 }
 
 export interface ClusterPause {

@@ -9,7 +9,13 @@ const { reports, swarm } = running().observation;
 const observedAt = (atMs: number): Required<ClusterObservation> => ({
   reports: { pg1: { report: reports['pg1']!.report, seenAtMs: atMs } },
   swarm,
-  ...{ phaseSinceMs: atMs, phaseProgressedAtMs: atMs, acceptedAtMs: atMs, obeyingSinceMs: atMs },
+  ...{
+    phaseSinceMs: atMs,
+    phaseProgressedAtMs: atMs,
+    requestSinceMs: atMs,
+    acceptedAtMs: atMs,
+    obeyingSinceMs: atMs,
+  },
   writeGapMs: 700,
   primaryPosition: { term: 1, lsn: '0/1' },
   grants: [{ taskId: null, endsAtMs: atMs }],

@@ -878,6 +878,7 @@ describe('commands', () => {
       );
       expect(ran.text.replaceAll(/\s+/g, ' ')).to.include('this will cause split-brain');
       expect(written[0]).to.deep.include({ to: 'pg2', acceptsLoss: true, primaryIsDead: true });
+      expect(written[0]).to.include({ waitMs: 60_000 });
     });
 
     it('describes the synchronous guarantee', async () => {

@@ -67,6 +67,7 @@ export async function run(
     by: ports.user,
     acceptsLoss: options.acceptDataLoss === true,
     primaryIsDead: options.primaryIsDead === true,
+    waitMs: options.wait * 1000,
   };
   await submitRequest(ports, cluster, {
     verb: 'promote',

@@ -62,6 +62,8 @@ export interface ClusterCacheState {
     /** When the old primary last reported that its checkpoint was making progress. */
     readonly progressedAtMs?: number;
   } | null;
+  /** The pending promotion request, which its timestamp identifies. */
+  readonly request?: { readonly at: string; readonly sinceMs: number } | null;
   readonly swarm: ObservedSwarm | null;
   readonly reports: TrackedReports;
   /**
@@ -190,7 +192,17 @@ function applyRecords(memory: ClusterCacheState, nowMs: number): ClusterCacheSta
     ...newTerm(memory, nowMs),
     volumes: updateTrackedVolumes(memory.volumes, state, nowMs),
     phase: isSame ? phase : id === null ? null : { id, sinceMs: nowMs },
+    request: trackRequest(memory, nowMs),
   };
+}
+
+function trackRequest(
+  { state, request }: ClusterCacheState,
+  nowMs: number,
+): Required<ClusterCacheState>['request'] {
+  const at = state?.request?.at;
+  if (at === undefined) return null;
+  return request?.at === at ? request : { at, sinceMs: nowMs };
 }
 
 /**
@@ -229,6 +241,7 @@ export function buildObservation(memory: ClusterCacheState, nowMs: number): Clus
   return {
     ...reportsAndSwarm(memory),
     ...phaseTimes(memory),
+    ...(memory.request == null ? {} : { requestSinceMs: memory.request.sinceMs }),
     writeGapMs: gap.answeredMs ?? gap.measuredMs,
     grants: currentGrants(withContainerExits(memory, nowMs), nowMs),
     ...(memory.primaryPosition == null ? {} : { primaryPosition: memory.primaryPosition }),
