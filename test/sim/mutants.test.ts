@@ -3,6 +3,7 @@
  * checker of the affected invariant must report it.
  */
 import { expect } from 'chai';
+import { FAMILIES } from './families';
 import { MUTANTS, type Mutant } from './mutants';
 import { runSeed, type Violation } from './run';
 
@@ -11,7 +12,9 @@ async function firstViolation(mutant: Mutant): Promise<Violation | null> {
   try {
     const all = Array.from({ length: mutant.seedsMax }, (_, index) => index + 1);
     for (const seed of [mutant.caughtBy ?? 1, ...all]) {
-      const { violation } = await runSeed(seed, { ...mutant, trace: null });
+      const { violation } = await (mutant.family === undefined
+        ? runSeed(seed, { ...mutant, trace: null })
+        : FAMILIES[mutant.family](seed, { servers: mutant.servers, trace: null }));
       if (violation !== null) return violation;
     }
     return null;

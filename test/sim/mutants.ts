@@ -8,6 +8,7 @@ import { PeerClient } from '../../src/adapters/control/peer-client';
 import { LEADERSHIP_TIMING } from '../../src/core/failover/leadership';
 import * as contractModule from '../../src/core/failover/contract';
 import * as exitReportModule from '../../src/core/failover/exit-report';
+import * as forcedPromotionModule from '../../src/core/failover/forced-promotion';
 import * as lossProofModule from '../../src/core/failover/loss-proof';
 import * as ruleOutModule from '../../src/core/failover/fencing-quorum';
 import * as endingsModule from '../../src/core/memory/container-exits';
@@ -39,6 +40,8 @@ export interface Mutant {
   readonly name: string;
   /** The invariant that must be violated. Other violations are ignored. */
   readonly invariant: string;
+  /** The family of scenarios to run, which chooses its own faults and checks every invariant. */
+  readonly family?: 'lasting' | 'requests';
   /** The faults that expose the defect. */
   readonly faults: readonly string[];
   readonly servers: 2 | 3 | null;
@@ -453,14 +456,41 @@ export const MUTANTS: readonly Mutant[] = [
     faults: ['node killed', 'switchover requested'],
     servers: null,
     seedsMax: 20,
-    install: (): Undo => {
-      const rules = RULES as Rule[];
-      const at = rules.findIndex(({ id }) => id === 'promotion-finish');
-      const taken = rules.splice(at, 1);
-      return () => void rules.splice(at, 0, ...taken);
-    },
+    install: () => withoutRule('promotion-finish'),
+  },
+  {
+    name: 'a failover waits for the faults to end',
+    invariant: 'L4',
+    ...{ family: 'lasting', faults: [], servers: null, seedsMax: 30 },
+    install: () => withoutRule('failover-begin'),
+  },
+  {
+    name: 'the status does not name the forced promotion',
+    invariant: 'L4',
+    ...{ family: 'lasting', faults: [], servers: null, seedsMax: 60, caughtBy: 7 },
+    install: () => replaced(forcedPromotionModule, { describeForcedPromotion: () => '' }),
+  },
+  {
+    name: 'a promotion request never expires',
+    invariant: 'L5',
+    ...{ family: 'requests', faults: [], servers: 3, seedsMax: 400, caughtBy: 217 },
+    install: () => withoutRule('promotion-expired'),
+  },
+  {
+    name: 'a switchover waits indefinitely for its target',
+    invariant: 'L5',
+    ...{ family: 'requests', faults: [], servers: 3, seedsMax: 60, caughtBy: 6 },
+    install: () => withoutRule('switchover-give-up'),
   },
 ];
+
+function withoutRule(name: string): Undo {
+  const rules = RULES as Rule[];
+  const at = rules.findIndex(({ id }) => id === name);
+  if (at < 0) throw new Error(`there is no rule named ${name}`);
+  const taken = rules.splice(at, 1);
+  return () => void rules.splice(at, 0, ...taken);
+}
 
 function needingAll(contract: LeaseContract | null): LeaseContract | null {
   if (contract === null) return null;

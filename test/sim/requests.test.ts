@@ -8,6 +8,10 @@ describe('clusters with an operation whose standby has failed', () => {
     [6, 'switch over from a drained node although the declared primary is down'],
     [14, 'do not replace a fenced primary after an aborted promotion'],
     [50, 'switch to the declared primary after an aborted promotion'],
+    [55, 'switch over from a drained node with manual failover'],
+    [59, 'switch over from a drained node while a switchover waits for its lost target'],
+    [217, 'do not replace a fenced primary for a command that was killed'],
+    [301, 'switch to the declared primary after a command was killed'],
   ] as const) {
     it(title, async () => {
       const { violation } = await runRequestSeed(seed, null);

@@ -17,6 +17,8 @@ import { type World } from './world/world';
 
 const BY = 'simulation';
 const SETTLE_MS = 30_000;
+/** Later seeds also draw manual failover, killed commands and immediate drains. */
+const LAST_PLAIN_SEED = 50;
 
 const declare = (world: World, primary: string): void =>
   world.changeSpec((spec) => ({ ...spec, primary }));
@@ -30,7 +32,7 @@ const OPERATIONS: Readonly<Record<string, (world: World) => void>> = {
     world.changeState((state) =>
       setPromotionRequest(state, {
         ...{ to: 'pg2', at: '2026-01-01T00:00:00Z', by: BY },
-        ...{ acceptsLoss: false, primaryIsDead: false },
+        ...{ acceptsLoss: false, primaryIsDead: false, waitMs: 2_000 },
       }),
     ),
   'reclone pg2': (world) => reclone(world, 'pg2'),
@@ -75,10 +77,18 @@ export async function runRequestSeed(seed: number, trace: RunOptions['trace']): 
   const random = new Random(seed).fork('requests');
   const [first, begin] = random.pick(Object.entries(OPERATIONS));
   const [second, succeeds] = random.pick(Object.entries(LATER_WORK));
+  const variant = new Random(seed).fork('request variants');
+  const draws = (share: number): boolean => seed > LAST_PLAIN_SEED && variant.chance(share);
+  const mode = draws(0.4) ? 'manual' : 'automatic';
+  const isCommandKilled = draws(0.5);
+  // A drained primary cannot wait for the failed operation to time out.
+  const isHurried = second === 'drain the primary' && draws(0.5);
   const prelude: RunOptions['prelude'] = async (world, fail) => {
     const { scheduler } = world;
     world.changeSpec((spec) => ({
       ...spec,
+      failover: { ...spec.failover, mode },
+      switchover: { ...spec.switchover, ...(isHurried ? { timeoutMs: 60_000 } : {}) },
       servers: spec.servers.map(({ upstream: _, ...server }) => server),
     }));
     await scheduler.runFor(8_000);
@@ -90,12 +100,14 @@ export async function runRequestSeed(seed: number, trace: RunOptions['trace']): 
     world.swarm.announce('config', specRecordName(world.cluster));
     await scheduler.runFor(2_000);
     // When `pgswarm promote` times out, it withdraws only a request that has not begun.
-    world.changeState((state) => (state.change === null ? { ...state, request: null } : state));
+    world.changeState((state) =>
+      state.change === null && !isCommandKilled ? { ...state, request: null } : state,
+    );
     if (!isEarly) await stopStandby(world);
-    await scheduler.runFor(SETTLE_MS);
+    if (!isHurried) await scheduler.runFor(SETTLE_MS);
     temper.checkpointMs = 0;
     if (!(await succeeds(world))) {
-      fail('L5', `"${second}" went wrong after "${first}" had failed`);
+      fail('L5', `"${second}" went wrong after "${first}" had failed (${mode} failover)`);
     }
     world.node('n2').fill();
   };
