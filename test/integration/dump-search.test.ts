@@ -25,6 +25,15 @@ const MIGRATIONS = [
   'alter table item rename to old; create table item as table old',
   `lock item; delete from item; ${FILL}`,
 ];
+/** Jobs that run without a pause, each after its setup. */
+const JOBS = [
+  ['', `truncate item; ${FILL}`],
+  ['', `drop table item; create table item (id int, name text); ${FILL}`],
+  [
+    String.raw`create table old (n int) partition by list (n); create table "é\101""" partition of old default`,
+    'truncate old',
+  ],
+] as const;
 const SETTINGS = [
   'client_encoding = sjis',
   'client_encoding = koi8r',
@@ -94,7 +103,8 @@ describe('the rows of a dump', function () {
   for (const [kind, dump] of Object.entries({
     'a backup': backUp,
     'a streamed database': async () => await stream([]),
-    'a streamed table': async () => await stream(['item']),
+    // pg_dump can fail to resolve an unqualified name while its table is being replaced.
+    'a streamed table': async () => await stream(['public.item']),
   })) {
     for (const migration of MIGRATIONS) {
       it(`are complete in ${kind} that starts during: ${migration}`, async () => {
@@ -107,6 +117,18 @@ describe('the rows of a dump', function () {
         );
         await client.query('commit');
         expect(rowsIn(await script)).to.eql(ROWS);
+      });
+    }
+
+    for (const [setup, job] of JOBS) {
+      it(`are complete in ${kind} beside a job that repeats: ${job}`, async () => {
+        await client.query(setup);
+        const ended = new AbortController();
+        const repeat = async (): Promise<void> => {
+          while (!ended.signal.aborted) await client.query(`${job}; select pg_sleep(0.02)`);
+        };
+        const [script] = await Promise.all([dump().finally(() => ended.abort()), repeat()]);
+        expect(rowsIn(script)).to.eql(ROWS);
       });
     }
 

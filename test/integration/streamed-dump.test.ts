@@ -77,6 +77,17 @@ describe('a streamed dump', function () {
     }
   });
 
+  it('warns about a named table that has the chunks of a hypertable', async () => {
+    await sql(
+      `create schema metrics; create table metrics.m (v text); create schema _timescaledb_internal;
+       create table _timescaledb_internal._hyper_1_1_chunk () inherits (metrics.m)`,
+      { database: 'app' },
+    );
+    const { warnings } = await read(dump({ database: 'app', tables: ['metrics.m'] }));
+    expect(warnings.join()).to.include('compressed rows of hypertable metrics.m');
+    expect((await read(dump({ tables: ['s.t'] }))).warnings).to.deep.equal([]);
+  });
+
   it('fails if one of the tables does not exist', async () => {
     expect((await read(dump({ tables: ['t', 'missing'] }))).error).to.include('no matching tables');
   });

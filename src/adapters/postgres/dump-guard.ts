@@ -1,7 +1,13 @@
 /** Keeps pg_dump from silently omitting rows. See `core/backup/rewritten-tables.ts`. */
-import { listRewrittenTables, type TableFile } from '../../core/backup/rewritten-tables';
+import {
+  buildLockSql,
+  findSelectedTables,
+  listRewrittenTables,
+  type TableFile,
+} from '../../core/backup/rewritten-tables';
 import { OperatingError } from '../../core/errors';
 import { formatNameList, MAX_LISTED_NAMES } from '../../core/postgres/contents';
+import { withEarlyLocks } from './early-locks';
 import { withLocalConnection, type LocalPostgresAddress } from './local-connection';
 import { type ProgramOptions } from './programs';
 import { queryRows } from './statement-runner';
@@ -11,11 +17,13 @@ export const TABLE_FILES_SQL = `
 select c.oid::text, relfilenode::text as file,
        encode(convert_to(format('%I.%I', nspname, relname), 'SQL_ASCII'), 'escape') as name
   from pg_class c join pg_namespace n on n.oid = relnamespace
- where relkind = 'r' and relpersistence <> 't' and c.oid >= 16384`;
+ where relkind in ('r', 'p') and relpersistence <> 't' and c.oid >= 16384
+   and c.oid not in (
+     select objid from pg_depend join pg_extension e on e.oid = refobjid
+      where classid = 'pg_class'::regclass and deptype = 'e' and objid <> all (coalesce(extconfig, '{}')))`;
 
 /** pg_dump would use `client_encoding`, which may change or fail to represent some values. */
 const ENCODING_SQL = "select '--encoding=' || current_setting('server_encoding') as argument";
-const MAX_ATTEMPTS = 5;
 
 export interface DumpGuard {
   /** Aborted if the check fails. */
@@ -65,28 +73,40 @@ export const watchVerboseDump = (
 export interface LocalDump {
   readonly address: LocalPostgresAddress;
   readonly signal: AbortSignal;
+  /** The value of `--lock-wait-timeout`, if the dump has that option. */
+  readonly lockTimeoutMs?: number;
   /** Lists the tables of a partial dump. This is slow, so only a repeated attempt uses it. */
   readonly listSelectedOids?: (() => Promise<readonly string[]>) | undefined;
 }
 
-/** Repeats `run` until no table is rewritten while it starts. */
+/** If a table is rewritten while `run` starts, repeats it with locks that prevent this. */
 export async function dumpLocalDatabase(
-  { address, signal, listSelectedOids }: LocalDump,
+  { address, signal, lockTimeoutMs = 0, listSelectedOids }: LocalDump,
   run: (guard: DumpGuard, dumpArguments: readonly string[]) => Promise<unknown>,
 ): Promise<void> {
   const query = async <Row extends object>(sql: string): Promise<readonly Row[]> =>
     await withLocalConnection(address, async (connection) => await queryRows<Row>(connection, sql));
   const encoding = (await query<{ argument: string }>(ENCODING_SQL)).map((row) => row.argument);
-  for (let attempt = 1; ; attempt += 1) {
-    const before = await query<TableFile>(TABLE_FILES_SQL);
-    const selected = attempt === 1 ? undefined : await listSelectedOids?.();
-    const findRewritten = async (): Promise<readonly string[]> =>
-      listRewrittenTables(before, await query<TableFile>(TABLE_FILES_SQL), selected);
-    try {
-      await guardDump(signal, findRewritten, async (guard) => await run(guard, encoding));
-      return;
-    } catch (error) {
-      if (!(error instanceof RewrittenTablesError) || attempt === MAX_ATTEMPTS) throw error;
+  const listTables = async (): Promise<readonly TableFile[]> => await query(TABLE_FILES_SQL);
+  let tables = await listTables();
+  const attempt = async (extra: readonly string[], hasLocked = () => false): Promise<void> =>
+    await guardDump(
+      signal,
+      async () => (hasLocked() ? [] : listRewrittenTables(tables, await listTables())),
+      async (guard) => await run(guard, [...encoding, ...extra]),
+    );
+  try {
+    // The relay passes all rows through this process, so it is used only when necessary.
+    await attempt([]);
+  } catch (error) {
+    if (!(error instanceof RewrittenTablesError)) throw error;
+    tables = await listTables();
+    if (listSelectedOids !== undefined) {
+      tables = findSelectedTables(tables, await listSelectedOids(), await listTables());
     }
+    const sql = `set lock_timeout = ${lockTimeoutMs}; ${buildLockSql(tables)} set lock_timeout = 0`;
+    await withEarlyLocks(address, sql, async ({ socketDirectory, hasLocked }) => {
+      await attempt([`--host=${socketDirectory}`], hasLocked);
+    });
   }
 }

@@ -48,7 +48,7 @@ export const chooseDumpCompression = (wanted: Compression, majorVersion: number)
  * How long pg_dump may wait for a lock. The wait is limited because pg_dump keeps the locks that it
  * has already acquired, and no other backup can run in the meantime.
  */
-const LOCK_WAIT_TIMEOUT_MS = 5 * 60_000;
+export const LOCK_WAIT_TIMEOUT_MS = 5 * 60_000;
 
 export const buildPgDumpArguments = (plan: DumpPlan): readonly string[] => [
   '--format=directory',

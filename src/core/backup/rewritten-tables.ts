@@ -4,20 +4,44 @@
  */
 export interface TableFile {
   readonly oid: string;
+  /** Qualified, quoted, and then encoded in the escape format of `bytea`. */
   readonly name: string;
   readonly file: string;
 }
 
-/** `selectedOids` is undefined for a dump of all tables. */
 export function listRewrittenTables(
   before: readonly TableFile[],
   after: readonly TableFile[],
-  selectedOids?: readonly string[],
 ): readonly string[] {
-  const earlier = new Map(before.map((table) => [table.name, table]));
-  return after.flatMap(({ oid, name, file }) => {
-    const old = earlier.get(name);
-    if (old === undefined || old.file === file) return [];
-    return (selectedOids?.some((each) => each === oid || each === old.oid) ?? true) ? [name] : [];
+  const earlier = new Map(before.map(({ name, file }) => [name, file]));
+  return after.flatMap(({ name, file }) => ((earlier.get(name) ?? file) === file ? [] : [name]));
+}
+
+/**
+ * Returns the current tables of a partial dump, whose OIDs were read between the two lists. An OID in
+ * neither list could have belonged to any table that was replaced in the meantime.
+ */
+export function findSelectedTables(
+  before: readonly TableFile[],
+  selectedOids: readonly string[],
+  after: readonly TableFile[],
+): readonly TableFile[] {
+  const names = new Map([...before, ...after].map(({ oid, name }) => [oid, name]));
+  const hasUnknown = selectedOids.some((oid) => !names.has(oid));
+  const earlier = new Map(before.map(({ name, oid }) => [name, oid]));
+  const selected = new Set(selectedOids);
+  return after.filter(({ name, oid }) => {
+    const old = earlier.get(name) ?? '';
+    return selected.has(oid) || selected.has(old) || (hasUnknown && old !== oid);
   });
 }
+
+/** Returns a string of bytes. The order is that of pg_dump, so that there are no additional deadlocks. */
+export const buildLockSql = (tables: readonly TableFile[]): string =>
+  tables
+    .toSorted((one, other) => Number(one.oid) - Number(other.oid))
+    .map(({ name }) => `lock table ${name} in access share mode;`)
+    .join('')
+    .replaceAll(/\\(\\|\d{3})/g, (_, code: string) =>
+      code === '\\' ? code : String.fromCodePoint(Number.parseInt(code, 8)),
+    );

@@ -18,6 +18,7 @@ import {
   buildPgDumpArguments,
   chooseDumpCompression,
   DUMP_PARALLEL_JOBS,
+  LOCK_WAIT_TIMEOUT_MS,
   type DumpPlan,
 } from '../../core/backup/dump';
 import { errorMessage } from '../../core/errors';
@@ -88,8 +89,9 @@ export async function writeDump(directory: string, context: BackupContext): Prom
 async function dumpDatabase(plan: DumpPlan, { source, signal }: BackupContext): Promise<void> {
   const { binDirectory, machine } = source;
   const address = { ...machine, database: plan.database };
+  const dump = { address, signal, lockTimeoutMs: LOCK_WAIT_TIMEOUT_MS };
   const run = async (jobs: number): Promise<void> =>
-    await dumpLocalDatabase({ address, signal }, async (guard, dumpArguments) => {
+    await dumpLocalDatabase(dump, async (guard, dumpArguments) => {
       await removeLargeTree(plan.directory);
       await runPostgresClient(
         'pg_dump',

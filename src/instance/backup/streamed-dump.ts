@@ -70,15 +70,15 @@ async function runDump(
   const options = { binDirectory, variables, signal };
   const version = await detectPostgresMajorVersion(binDirectory);
   const selection = buildStreamedDumpArguments(request, version);
-  if (request.schemas.length > 0 && request.tables.length === 0) {
-    for (const warning of await describeOmittedChildren(selection, options)) {
+  const isPartial = request.schemas.length + request.tables.length > 0;
+  if (isPartial) {
+    for (const warning of await describeOmittedRows(request, selection, options)) {
       onLine(warning);
     }
   }
   const needsChildren = version < TABLE_AND_CHILDREN_SINCE && request.tables.length > 0;
   const children = needsChildren ? await listChildTables(selection, options) : [];
   const all = [...selection, ...children.map((name) => `--table=${name}`)];
-  const isPartial = request.schemas.length + request.tables.length > 0;
   const dump = {
     address: { ...address, database: request.database },
     signal,
@@ -119,9 +119,9 @@ async function listSelectedOids(
     [...selection, '--format=plain', '--section=pre-data', '--verbose'],
     options,
   );
-  return [...schema.matchAll(/^-- TOC entry \d+ \(class 1259 OID (\d+)\)$/gm)].map(
-    ([, oid = '']) => oid,
-  );
+  const table =
+    /^-- TOC entry \d+ \(class 1259 OID (\d+)\)\n(?:-- Dep.*\n)?-- Name: [^\n]*; Type: (?:FOREIGN )?TABLE;/gm;
+  return [...schema.matchAll(table)].map(([, oid = '']) => oid);
 }
 
 async function listChildTables(
@@ -143,8 +143,12 @@ const CHILDREN_IN_OTHER_SCHEMAS_SQL = `select coalesce(json_agg(pair), '[]') fro
    where c.relnamespace <> p.relnamespace and c.relkind in ('r', 'p') and c.relpersistence <> 't'
    group by p.oid, c.relnamespace) pair`;
 
-/** `--schema` silently omits the partitions in other schemas, such as all chunks of a hypertable. */
-async function describeOmittedChildren(
+/**
+ * `--schema` silently omits the partitions in other schemas, such as all chunks of a hypertable. `--table`
+ * includes the chunks, but not the tables that hold their compressed rows.
+ */
+async function describeOmittedRows(
+  { tables }: StreamedDumpRequest,
   selection: readonly string[],
   options: ClientProgramOptions,
 ): Promise<readonly string[]> {
@@ -153,6 +157,14 @@ async function describeOmittedChildren(
     options,
   );
   const selected = new Set(pairs.length === 0 ? [] : await listSelectedOids(selection, options));
+  if (tables.length > 0) {
+    return pairs
+      .filter(({ parent, schema }) => selected.has(parent) && schema === '_timescaledb_internal')
+      .map(
+        ({ name }) =>
+          `warning: the dump omits the metadata and any compressed rows of hypertable ${name}. To include them, dump the whole database`,
+      );
+  }
   return pairs
     .filter(({ parent, child }) => selected.has(parent) && !selected.has(child))
     .map(
