@@ -313,8 +313,51 @@ describe('a followed import', function () {
     expect(await server.sql('table coded')).to.equal('2|{0}');
   });
 
+  it('copies old rows that violate a NOT VALID not-null constraint', async function () {
+    if (Number(await source.sql('show server_version_num')) < 180_000) this.skip();
+    await source.sql(
+      `set role shop; create table loose (n int); create table keyed (id int primary key, n int);
+       insert into loose values (null); insert into keyed values (1, null);
+       alter table loose add not null n not valid; alter table keyed add not null n not valid`,
+      'shop',
+    );
+    await copyAndFollow();
+    await source.sql('insert into loose values (1)', 'shop');
+    const { state, message } = await cutOver();
+    expect(state, message).to.equal('drained');
+    expect(await server.sql('select count(*), count(n) from loose')).to.equal('2|1');
+    expect(await server.sql('insert into loose values (null)').catch(String)).to.include(
+      'not-null',
+    );
+  });
+
   // A user can force the promotion of a standby that lacks the cutover.
   for (const time of ['during', 'after']) {
+    for (const cutover of ['no', 'an abandoned', 'a complete']) {
+      it(`reuses no key in data with ${cutover} cutover that is opened ${time} the cleanup`, async () => {
+        await copyAndFollow();
+        if (cutover === 'an abandoned') {
+          expect(await cutOver()).to.include({ state: 'drained' });
+          await resume();
+        }
+        await source.sql(`${WRITE}; ${WRITE}`, 'shop');
+        await eventually(async () => expect(await server.sql('table total')).to.equal('2'));
+        if (cutover === 'a complete') {
+          // The source's exact value must survive a row with a higher key.
+          await source.sql('insert into orders values (999)', 'shop');
+          expect(await cutOver()).to.include({ state: 'drained' });
+        }
+        if (time === 'after') server.withdrawOrder();
+        else {
+          if (cutover !== 'a complete') await source.stop();
+          await server.order({ kind: 'finish', isForced: true }, ['complete']);
+        }
+        const objects = `${OWN_OBJECTS} + (select count(*) from pg_subscription)`;
+        await eventually(async () => expect(await server.sql(objects)).to.equal('0'));
+        expect(await server.sql("select nextval('orders_id_seq')")).to.equal('3');
+      });
+    }
+
     it(`enforces foreign keys in older data that is opened ${time} the cleanup`, async () => {
       await source.sql('set role shop; create table line (id bigint references orders)', 'shop');
       await copyAndFollow();

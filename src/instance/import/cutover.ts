@@ -21,6 +21,7 @@ import {
   isSourceRolledBack,
   waitUntilApplied,
 } from '../../adapters/postgres/import/replication';
+import { markSequencesCurrent } from '../../adapters/postgres/import/sequences';
 import { type SessionFactory, type SqlSession } from '../../adapters/postgres/import/session';
 import {
   buildRefreshSql,
@@ -328,5 +329,5 @@ async function drain(database: PreparedDatabase): Promise<void> {
     );
   }
   // This commit flushes the earlier ones, and waits for the synchronous standbys if there are any.
-  await target.query(`set local synchronous_commit = on; update ${name}.marker set token = ''`);
+  await markSequencesCurrent(target, name);
 }

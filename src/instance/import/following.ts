@@ -21,6 +21,10 @@ import {
   restoreTableOptions,
   suspendReferenceChecks,
 } from '../../adapters/postgres/import/suspended-options';
+import {
+  advanceOutdatedSequences,
+  markSequencesOutdated,
+} from '../../adapters/postgres/import/sequences';
 import { SessionFactory, type SqlSession } from '../../adapters/postgres/import/session';
 import { type ImportReport } from '../../core/import/types';
 import { RESTART_HINT, type SourceContext } from './cutover';
@@ -91,6 +95,7 @@ export async function checkFollowing(
       const message = `the source no longer has the changes to database ${database}, because its slot ${name} was dropped or invalidated. ${isOpen ? '' : 'The source stays closed until the import is cancelled. '}${RESTART_HINT}`;
       return { state: 'failed', message, ...open };
     }
+    await markSequencesOutdated(target, name);
     // Otherwise, the source discards changes that a failover of this cluster could still lose.
     if (subscription.isSynchronous !== isSynchronous) {
       const setting = isSynchronous ? 'on' : 'off';
@@ -161,14 +166,15 @@ async function inSubscribedDatabases(
 export async function removeSubscriptions(context: TargetContext): Promise<void> {
   await inSubscribedDatabases(context, async (target, name) => {
     await detachSubscription(target, name);
-    await revertReplicaIdentities(target, name);
     await restoreTableOptions(target, name);
+    await advanceOutdatedSequences(target, name);
+    await revertReplicaIdentities(target, name);
     await target.query(`drop schema if exists ${name} cascade; drop subscription ${name}`);
   });
 }
 
 /** A standby that missed the end of an import can still be promoted, and then receives no order. */
-export async function restoreLeftoverOptions(
+export async function removeLeftoverImport(
   directory: string,
   machine: TargetContext['machine'],
   signal: AbortSignal,
@@ -176,7 +182,7 @@ export async function restoreLeftoverOptions(
   const { followed } = await readImportManifest(directory);
   if (followed === undefined) return;
   await SessionFactory.use(signal, async (sessions) => {
-    await inSubscribedDatabases({ sessions, machine, followed }, restoreTableOptions);
+    await removeSubscriptions({ sessions, machine, followed });
   });
 }
 

@@ -1,11 +1,11 @@
 /** Prepares a copy for clients although its source is lost. Following can still resume afterwards. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DatabaseError } from 'pg';
+import { advanceSequences, markSequencesCurrent } from '../../adapters/postgres/import/sequences';
 import { type SqlSession } from '../../adapters/postgres/import/session';
 import { buildRefreshSql, MATERIALIZED_VIEWS_SQL } from '../../adapters/postgres/import/sql';
 import { waitForStandbys } from '../../adapters/postgres/import/standbys';
 import { restoreReferenceChecks } from '../../adapters/postgres/import/suspended-options';
-import { GUARD_OWNER_FUNCTIONS_SQL } from '../../adapters/postgres/owner-functions';
 import { OperatingError } from '../../core/errors';
 import { listSome } from '../../core/import/obstacles';
 import { type Lsn } from '../../core/postgres/lsn';
@@ -30,28 +30,6 @@ union all select c.oid::regclass::text, 1 from pg_class c
    and c.oid not in (select objid from pg_depend where classid = 'pg_class'::regclass and deptype = 'e')
  order by position, name`;
 
-/** Lists each sequence with the numeric columns that own it or use it in their default. */
-const SEQUENCE_COLUMNS_SQL = `
-select seqrelid::regclass::text as name, seqincrement > 0 as ascends, seqmin::text as min, seqmax::text as max,
-       (select coalesce(json_agg(json_build_object('table', attrelid::regclass, 'column', quote_ident(attname))), '[]')
-          from pg_attribute join pg_type t on t.oid = atttypid join pg_class c on c.oid = attrelid
-         where typcategory = 'N' and relkind in ('r', 'p') and (attrelid, attnum) in (
-           select refobjid, refobjsubid from pg_depend
-            where classid = 'pg_class'::regclass and objid = seqrelid and deptype in ('a', 'i')
-           union all
-           select adrelid, adnum from pg_attrdef f join pg_depend on objid = f.oid
-            where classid = 'pg_attrdef'::regclass and refclassid = 'pg_class'::regclass and refobjid = seqrelid)
-       ) as columns
-  from pg_sequence order by 1`;
-
-interface SequenceUse {
-  readonly name: string;
-  readonly ascends: boolean;
-  readonly min: string;
-  readonly max: string;
-  readonly columns: readonly { readonly table: string; readonly column: string }[];
-}
-
 export interface ForcedCutover {
   readonly drainedLsn: Lsn;
   readonly missing: readonly string[];
@@ -70,7 +48,7 @@ export async function forceCutover(context: SourceContext): Promise<ForcedCutove
     const sequences = await advanceSequences(target);
     await refreshPopulatedViews(target);
     await restoreReferenceChecks(target);
-    await target.query(`set local synchronous_commit = on; update ${name}.marker set token = ''`);
+    await markSequencesCurrent(target, name);
     target.close();
     missing.push(
       ...describeMissing(database, lsn, { tables: tables.map((each) => each.name), sequences }),
@@ -105,26 +83,6 @@ async function isReplicating({ sessions, machine, followed }: SourceContext): Pr
   );
   admin.close();
   return workers.length > 0;
-}
-
-/** Moves each sequence past the values in its columns, and returns those that have no column. */
-async function advanceSequences(target: SqlSession): Promise<readonly string[]> {
-  const sequences = await target.query<SequenceUse>(SEQUENCE_COLUMNS_SQL);
-  // The rollback removes the guard, but does not undo setval().
-  await target.query(`begin; ${GUARD_OWNER_FUNCTIONS_SQL}`);
-  for (const { name, ascends, min, max, columns } of sequences) {
-    const [furthest, beyond] = ascends ? ['max', '>='] : ['min', '<='];
-    for (const { table, column } of columns) {
-      await target.query(
-        `select setval($1, used::int8) from (
-           select ${furthest}(${column}) from ${table} where ${column} between (${min}) and (${max})
-         ) found (used), ${name} where used ${beyond} last_value`,
-        [name],
-      );
-    }
-  }
-  await target.query('rollback');
-  return sequences.filter(({ columns }) => columns.length === 0).map(({ name }) => name);
 }
 
 async function refreshPopulatedViews(target: SqlSession): Promise<void> {

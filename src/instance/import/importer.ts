@@ -34,7 +34,7 @@ import {
   hasImportObjects,
   openControlSession,
   removeSubscriptions,
-  restoreLeftoverOptions,
+  removeLeftoverImport,
   type ImportProgress,
   type TargetContext,
 } from './following';
@@ -235,7 +235,7 @@ export class Importer implements InstanceComponent {
     const [order, check] = [this.#order, this.#leftoverCheck];
     if (check?.isDue === true) {
       const { environment, machine } = this.#options;
-      await restoreLeftoverOptions(dataDirectory(environment.dataVolume), machine, signal);
+      await removeLeftoverImport(dataDirectory(environment.dataVolume), machine, signal);
       check.isDue = false;
     }
     if (order === null) return;

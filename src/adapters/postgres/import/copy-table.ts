@@ -23,6 +23,12 @@ select relowner::regrole::text as owner, current_setting('server_encoding') as e
           from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped and attgenerated = '') as columns
   from pg_class c where oid = $1::regclass`;
 
+export const UNVALIDATED_DOMAINS_SQL = `
+select format('alter domain %s drop constraint %I;', contypid::regtype, conname),
+       format('alter domain %1$s add constraint %2$I %3$s; comment on constraint %2$I on domain %1$s is %4$L;',
+         contypid::regtype, conname, pg_get_constraintdef(oid), obj_description(oid, 'pg_constraint'))
+  from pg_constraint where contypid <> 0 and not convalidated`;
+
 /**
  * Old rows may violate a NOT VALID constraint. An inherited one cannot be dropped, so the table is
  * marked as having no checks instead. No other transaction sees these changes.
@@ -33,10 +39,10 @@ select format('update pg_class set relchecks = 0 where oid = %s;', oid) as befor
   from pg_class where oid = $1::regclass
    and oid in (select conrelid from pg_constraint where contype = 'c' and not convalidated)
 union all
-select format('alter domain %s drop constraint %I;', contypid::regtype, conname),
-       format('alter domain %1$s add constraint %2$I %3$s; comment on constraint %2$I on domain %1$s is %4$L;',
-         contypid::regtype, conname, pg_get_constraintdef(oid), obj_description(oid, 'pg_constraint'))
-  from pg_constraint where contypid <> 0 and not convalidated`;
+select format(statement, 'false', conrelid, conkey[1]), format(statement, 'true', conrelid, conkey[1])
+  from pg_constraint, concat('update pg_attribute set attnotnull = %s where attrelid = %s and attnum = %s;') statement
+ where conrelid = $1::regclass and contype = 'n' and not convalidated
+union all ${UNVALIDATED_DOMAINS_SQL}`;
 
 type Suspension = Readonly<Record<'before' | 'after', string>>;
 
