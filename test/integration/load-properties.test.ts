@@ -216,6 +216,58 @@ describe('a loaded database', function () {
     }
   });
 
+  it('has the rows of the source after separate loads of its schema and data', async () => {
+    const database = 'separate';
+    await loader.source.sql(`create database ${database}`);
+    const hasNotNull = Number(await loader.source.sql('show server_version_num')) >= 180_000;
+    await loader.source.sql(
+      `create domain code as int; create table item (n code); create table audit (n int);
+       create rule audited as on insert to item do also insert into audit values (new.n);
+       insert into item values (0), (null)`,
+      database,
+    );
+    const rows = 'select array(table item), array(table audit)';
+    for (const change of [
+      'select',
+      'alter domain code add check (value > 0) not valid',
+      ...(hasNotNull ? ['alter table item add not null n not valid'] : []),
+    ]) {
+      await loader.source.sql(change, database);
+      for (const part of ['--schema-only', '--data-only --inserts']) {
+        const file = loader.dump(`pg_dump ${part} ${database}`);
+        expect(await loader.load(file, { database }), change).to.equal(database);
+      }
+      expect(await sql(rows, database), change).to.equal(await loader.source.sql(rows, database));
+    }
+    expect(await sql('insert into item values (1); select max(n) from audit', database)).to.equal(
+      '1',
+    );
+    expect(await sql('select 0::code', database).catch(String)).to.include('violates check');
+  });
+
+  it('loses only the owners of a handwritten script', async () => {
+    const script = `create table t as select 1 as owner; alter table t rename column owner to owner_id;
+      alter table t add n int default 2, owner to absent; alter table t owner to absent;`;
+    const options = { database: 'renamed', keepsOwners: false };
+    expect(await loader.load(Buffer.from(script), options)).to.equal('renamed');
+    expect(await sql('select owner_id, n from t', 'renamed')).to.equal('1|2');
+  });
+
+  it('is not emptied by a handwritten \\connect', async () => {
+    for (const argument of [
+      'named',
+      'named admin',
+      "'named'",
+      'named ;',
+      ':name',
+      '"dbname=named user=admin"',
+    ]) {
+      const script = `\\set name named\ncreate database named;\n\\c ${argument}\ncreate table t as select 1;`;
+      expect(await loader.load(Buffer.from(script)), argument).to.match(/^named$|not supported/);
+      expect(await sql('table t', 'named'), argument).to.equal('1');
+    }
+  });
+
   it("refreshes a materialized view under its owner's policies", async () => {
     await loader.source.sql('create database secured');
     for (const server of [loader.source, loader.target]) await server.sql('create role tenant');

@@ -1,16 +1,21 @@
 /** Adds the rows of a data-only dump to the copy of a database. */
+import { UNVALIDATED_DOMAINS_SQL } from '../../adapters/postgres/import/copy-table';
 import { queryRows, runSql } from '../../adapters/postgres/load/client';
 import { errorMessage } from '../../core/errors';
 import { type LoadFileOptions } from './target';
 
 /**
- * A dump's rows already show the effects of its triggers. ALTER TABLE would fire event triggers, and
- * TimescaleDB refuses it for some tables. A dump with `--disable-triggers` ends by enabling all triggers.
+ * A dump's rows already show the effects of its triggers and rules. ALTER TABLE would fire event triggers,
+ * and TimescaleDB refuses it for some tables. A dump with `--disable-triggers` ends by enabling all triggers.
  */
 const TRIGGERS = `
 select format('update pg_trigger set tgenabled = %L where oid = %s', 'D', oid) as before,
        format('update pg_trigger set tgenabled = %L where oid = %s', tgenabled, oid) as after
-  from pg_trigger where not tgisinternal`;
+  from pg_trigger where not tgisinternal
+union all
+select format('update pg_rewrite set ev_enabled = %L where oid = %s', 'D', r.oid),
+       format('update pg_rewrite set ev_enabled = %L where oid = %s', ev_enabled, r.oid)
+  from pg_rewrite r join pg_class c on c.oid = ev_class where relkind in ('r', 'p')`;
 
 /**
  * No order of the tables satisfies a cycle of foreign keys, so those keys are checked at the end. A dump
@@ -23,8 +28,9 @@ select format('alter table %s drop constraint %I', conrelid::regclass, conname) 
        format('alter table %1$s add constraint %2$I %3$s; comment on constraint %2$I on %1$s is %4$L',
          conrelid::regclass, conname, pg_get_constraintdef(oid), obj_description(oid, 'pg_constraint')) as after
   from pg_constraint
- where contype in ('c', 'f') and conrelid <> 0 and conparentid = 0 and coninhcount = 0
-   and (not convalidated or (confrelid, conrelid) in (select * from reach))`;
+ where contype in ('c', 'f', 'n') and conrelid <> 0 and conparentid = 0 and coninhcount = 0
+   and (not convalidated or (confrelid, conrelid) in (select * from reach))
+union all ${UNVALIDATED_DOMAINS_SQL}`;
 
 /**
  * The dump's `setval` must not move a sequence back among the values that existing rows use. The view

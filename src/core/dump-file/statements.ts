@@ -48,6 +48,18 @@ const OWNERSHIP = pattern(
   String.raw`((grant|revoke|alter default privileges|(re)?set session authorization)\b|alter [^]* owner to NAME;$)`,
 );
 
+const RENAME_OF_OWNER = pattern(
+  String.raw`alter (?!schema\s)[^]* rename (column |constraint |attribute )?owner to NAME;$`,
+);
+const ACTIONS_BEFORE_OWNER = pattern(String.raw`(alter [^]*),\s*owner to NAME;$`);
+
+/** Returns what remains of an `ownership` statement if owners and privileges are not loaded. */
+export function removeOwnership(text: string): string {
+  if (RENAME_OF_OWNER.test(text)) return text;
+  const actions = ACTIONS_BEFORE_OWNER.exec(text)?.[1];
+  return actions === undefined ? '' : `${actions};`;
+}
+
 export const unquoteIdentifier = (name: string): string =>
   name.startsWith('"')
     ? name.slice(1, -1).replaceAll('""', '"')
@@ -146,14 +158,17 @@ export function classifyLeadingStatement(text: string): 'setup' | 'cleanup' | 'c
   return CLEANUP.test(text) ? 'cleanup' : 'contents';
 }
 
-/** Returns the database that a `\connect` command names, or null for any other command. */
+/** Returns the database that a `\connect` command names, or null for any other command or form. */
 export function parseConnectCommand(command: string): string | null {
   const [, argument] = /^\\c(?:onnect)?\s+(?:-reuse-previous=on\s+)?(.+)$/.exec(command) ?? [];
   if (argument === undefined) return null;
-  const bare = argument.replace(/;$/, '');
+  const bare = argument.replace(/[ \t]*;$/, '');
+  // Further arguments, variables and connection options must not become a part of the name.
+  if (!/^("([^"]|"")+"|[^ \t'":]+)$/.test(bare) || bare === '-') return null;
   const text = bare.startsWith('"') ? unquoteIdentifier(bare) : bare;
-  const [, quoted] = /^dbname='((?:[^'\\]|\\.)*)'$/.exec(text) ?? [];
-  return quoted?.replaceAll(/\\(.)/g, '$1') ?? text.replace(/^dbname=/, '');
+  if (!/=|^postgres(ql)?:\/\//.test(text)) return text;
+  const [, quoted, plain] = /^dbname=(?:'((?:[^'\\]|\\.)*)'|([^ \t']+))$/.exec(text) ?? [];
+  return quoted?.replaceAll(/\\(.)/g, '$1') ?? plain ?? null;
 }
 
 /** Adapts a statement about a new role to a cluster in which the original grantor may be missing. */

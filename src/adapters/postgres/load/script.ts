@@ -19,6 +19,7 @@ import {
   classifyLeadingStatement,
   classifyStatement,
   parseConnectCommand,
+  removeOwnership,
   type DumpStatement,
 } from '../../../core/dump-file/statements';
 import { buildMarkRoleSql } from '../../../core/dump-file/new-roles';
@@ -214,6 +215,11 @@ export class ScriptLoader {
     if (hasNestedCommand(text)) {
       throw createLoadError('it has a psql command that contains a backtick or a second command');
     }
+    if (/^\\c(onnect)?\b/.test(text)) {
+      throw createLoadError(
+        'it uses a form of \\connect that is not supported; give only the name of the database',
+      );
+    }
     if (HARMLESS_COMMAND.test(text)) {
       const key = this.#restrictKey;
       return key === null ? text : `\\unrestrict ${key}\n${text}\n\\restrict ${key}`;
@@ -243,7 +249,7 @@ export class ScriptLoader {
         if (statement.because !== null) this.#notes.add(`${statement.because} were not loaded.`);
         return '';
       case 'ownership':
-        return this.#options.keepsOwners ? adaptStatement(text) : '';
+        return this.#options.keepsOwners ? adaptStatement(text) : removeOwnership(text);
       case 'database':
         return this.#translateDatabaseStatement(statement);
       case 'role':
