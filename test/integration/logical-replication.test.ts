@@ -418,6 +418,37 @@ describe('declared publications and subscriptions', function () {
       await fc.assert(property, { numRuns: 10, endOnFailure: true });
     });
 
+    it('report no rollback after a promotion or with a recreated slot', async () => {
+      const slot = subscriptionSlotName(place, sales);
+      const promote = async (): Promise<void> => {
+        process.kill(publisher.postmasterPid, 'SIGQUIT');
+        await publisher.gone();
+        // Archive recovery ends with a new timeline.
+        appendFileSync(join(publisher.directory, 'postgresql.conf'), "restore_command = 'false'\n");
+        writeFileSync(join(publisher.directory, 'recovery.signal'), '');
+        rmSync(join(publisher.directory, 'postmaster.pid'), { force: true });
+        await publisher.start();
+        await until(() => publisher.sql('select pg_is_in_recovery()') === 'f');
+      };
+      const recreateSlot = async (): Promise<void> => {
+        subscriber.sql('alter subscription sales disable');
+        await until(() => publisher.sql(`${FREE} and slot_name = '${slot}'`) === '1');
+        publisher.sql(`select pg_drop_replication_slot('${slot}')`);
+        await check();
+        publisher.sql(`select pg_create_logical_replication_slot('${slot}', 'pgoutput')`);
+        subscriber.sql('alter subscription sales enable');
+      };
+      await start();
+      await settle();
+      for (const change of [promote, recreateSlot]) {
+        await change();
+        await check();
+        write();
+        expect(await settle(), change.name).to.equal(null);
+        expect(rowsOf(subscriber, 'edited.item')).to.equal(rowsOf(publisher, 'edited.item'));
+      }
+    });
+
     it('skip no change if they move to a newer publication while they are behind', async () => {
       for (const earlier of [[{ tables: ['edited.marker'] }], []]) {
         for (const later of Object.values(FORMS)) {
