@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import {
   mkdirSync,
   mkdtempSync,
+  promises,
   readdirSync,
   readFileSync,
   rmSync,
@@ -25,6 +26,7 @@ import { BackupCatalogue } from '../../src/instance/backup/catalogue';
 import { listFilesWithChecksums } from '../../src/instance/backup/list-files';
 import { EarlierArchiveCopier } from '../../src/instance/major-upgrade/earlier-archive-copier';
 import { createEarlierArchiveFinder } from '../../src/instance/major-upgrade/earlier-archive-reader';
+import { Random } from '../sim/kernel/random';
 import { eventually } from '../support/eventually';
 
 const systemIdentifier = '7';
@@ -43,16 +45,16 @@ function write(volume: string, path: string, content: string): void {
   writeFileSync(pathOf(volume, path), content);
 }
 
-async function dump(volume: string, id: string): Promise<void> {
+async function dump(volume: string, id: string, bytes = 5): Promise<void> {
   const at = '2020-01-01T00:00:00.000Z';
   const backup: Backup = {
     ...({ method: 'dump', format: 'plain', compression: 'none', because: 'a test' } as const),
     ...{ id, cluster: 'orders', server: 'pg2', systemIdentifier, postgresVersion: '17.6' },
-    ...{ parent: null, wal: null, spec: null, startedAt: at, stoppedAt: at, bytes: 5 },
+    ...{ parent: null, wal: null, spec: null, startedAt: at, stoppedAt: at, bytes },
   };
   const catalogue = await BackupCatalogue.open({ volume, systemIdentifier });
   await catalogue.withWorkDirectory('backup', id, async (directory) => {
-    writeFileSync(join(directory, 'rows'), `rows ${id}`);
+    writeFileSync(join(directory, 'rows'), `rows ${id}`.padEnd(bytes));
     await catalogue.commit(
       directory,
       backup,
@@ -61,10 +63,27 @@ async function dump(volume: string, id: string): Promise<void> {
   });
 }
 
+const UNIT = 100_000;
+const { statfs } = promises;
+
+/** Metadata is too small to count. */
+const countUsedUnits = (volume: string): number =>
+  readdirSync(volume, { recursive: true, encoding: 'utf8' })
+    .map((path) => Math.floor(statSync(join(volume, path)).size / UNIT))
+    .reduce((sum, units) => sum + units, 0);
+
+/** Simulates a volume of 50 GB, which has room for `units` above its reserves. */
+function limitSpace(volume: string, units: number): void {
+  const spareBytes = (): number => (units + 0.5 - countUsedUnits(volume)) * UNIT;
+  const measure = () => ({ bsize: 1, blocks: 50e9, bavail: 5e9 + 64 * 1024 ** 2 + spareBytes() });
+  Object.assign(promises, { statfs: () => Promise.resolve(measure()) });
+}
+
 describe("copies of a retired system's archive", () => {
   let [own, peer] = ['', ''];
   let current: string | undefined;
   let listed: BackupSummary[];
+  let offered: BackupSummary[];
   let server: Server;
   let peers: PeerClient;
   let copier: EarlierArchiveCopier;
@@ -74,7 +93,7 @@ describe("copies of a retired system's archive", () => {
   beforeEach(async () => {
     own = mkdtempSync(join(tmpdir(), 'pgswarm-earlier-'));
     peer = mkdtempSync(join(tmpdir(), 'pgswarm-earlier-'));
-    [current, listed] = ['8', []];
+    [current, listed, offered] = ['8', [], []];
     server = createPeerServer({
       ...{
         cluster: 'orders',
@@ -96,7 +115,7 @@ describe("copies of a retired system's archive", () => {
       {
         environment: { archiveVolume: own },
         archive: { stored, isPaused: false },
-        backups: { listed },
+        backups: { listed, listOffered: () => Promise.resolve(offered) },
         peers,
         log,
       },
@@ -108,6 +127,7 @@ describe("copies of a retired system's archive", () => {
   });
 
   afterEach(() => {
+    Object.assign(promises, { statfs });
     peers.close();
     server.closeAllConnections();
     server.close();
@@ -171,6 +191,40 @@ describe("copies of a retired system's archive", () => {
     listed.push({ bytes: 2 ** 52 } as BackupSummary);
     expect(await run().catch(String)).to.include('not enough disk space');
     expect(copiedFrom()).to.deep.equal([]);
+  });
+
+  for (let seed = 1; seed <= 12; seed += 1) {
+    it(`uses space only if the archive fits beside the current backups (seed ${seed})`, async () => {
+      const random = new Random(seed);
+      const content = 'w'.repeat(UNIT);
+      for (let number = random.integer(2, 8); number > 1; number -= 1) {
+        write(peer, segment(number, content), content);
+        if (random.chance(0.2)) write(own, segment(number, content), content);
+      }
+      await dump(peer, 'b', random.integer(1, 3) * UNIT);
+      for (const id of ['x', 'y', 'z']) offered.push({ id, bytes: UNIT } as BackupSummary);
+      listed.push(...offered.slice(0, random.integer(0, 3)));
+      const [before, whole] = [countUsedUnits(own), countUsedUnits(peer)];
+      const needed = whole + offered.length - listed.length + 1;
+      limitSpace(own, needed - random.integer(1, 5));
+      const failure = await run().catch(String);
+      expect([countUsedUnits(own), copiedFrom()]).to.deep.equal([before, []]);
+      expect(failure).to.include('not enough disk space');
+      limitSpace(own, needed);
+      await run();
+      expect([countUsedUnits(own), copiedFrom()]).to.deep.equal([whole, ['pg2']]);
+    });
+  }
+
+  it('stops as soon as the rest no longer fits', async () => {
+    const content = 'w'.repeat(UNIT);
+    for (const number of [2, 3, 4, 5]) write(peer, segment(number, content), content);
+    limitSpace(own, 5);
+    const discover = (): void => {
+      if (countUsedUnits(own) > 0) offered = [{ id: 'x', bytes: UNIT } as BackupSummary];
+    };
+    expect(await run(discover).catch(String)).to.include('not enough disk space');
+    expect(countUsedUnits(own)).to.equal(1);
   });
 
   it('stops when the archive expires', async () => {

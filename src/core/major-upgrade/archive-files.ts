@@ -1,7 +1,8 @@
 /** Decides what a server copies from a peer's archive of a retired system. */
 import { parseStoredWalFileName } from '../archive/stored-files';
 import { formatWalFileName } from '../archive/wal-files';
-import { type CataloguedBackup } from '../backup/types';
+import { type BackupSummary, type CataloguedBackup } from '../backup/types';
+import { freeSpaceThresholds } from '../disk-space';
 import { RESERVED_HISTORY_HASH } from '../replication/reserved-timeline';
 
 export interface EarlierArchiveContents {
@@ -41,6 +42,18 @@ export function selectMissingFiles(
     const size = sizes.get(identify(name));
     return isCopiedFileName(name) && (size === undefined || (folder === 'open' && size < bytes));
   });
+}
+
+/** The space to leave for the current system's WAL, its next backup, and its backups on peers. */
+export function computeCopyReserveBytes(
+  volumeBytes: number,
+  own: readonly BackupSummary[],
+  offered: readonly BackupSummary[],
+): number {
+  const ids = new Set(own.map(({ id }) => id));
+  const awaited = offered.reduce((sum, { id, bytes }) => sum + (ids.has(id) ? 0 : bytes), 0);
+  const largest = Math.max(0, ...[...own, ...offered].map(({ bytes }) => bytes));
+  return freeSpaceThresholds(volumeBytes).tight + largest + awaited;
 }
 
 /** Returns the IDs of the backups whose whole chain is intact. */

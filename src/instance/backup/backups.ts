@@ -247,6 +247,11 @@ export class BackupManager {
     return this.#listed;
   }
 
+  /** The backups that only peers had at the last scan. */
+  async listOffered(): Promise<readonly BackupSummary[]> {
+    return (await this.#open()).peerBackups.offered;
+  }
+
   /** The tar backup that is being written, and the directory of its archives. */
   get growing(): { readonly id: string; readonly data: string } | null {
     const systemIdentifier = this.#systemIdentifier;

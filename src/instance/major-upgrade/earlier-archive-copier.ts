@@ -3,6 +3,7 @@ import { statfs } from 'node:fs/promises';
 import { type Log } from '../../adapters/log';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { errorMessage, OperatingError } from '../../core/errors';
+import { computeCopyReserveBytes } from '../../core/major-upgrade/archive-files';
 import { type MajorUpgradeReport } from '../../core/major-upgrade/protocol';
 import { type Archive } from '../archive/archive';
 import { type BackupManager } from '../backup/backups';
@@ -15,13 +16,10 @@ import { EarlierArchiveReader } from './earlier-archive-reader';
 export interface EarlierArchiveCopierOptions {
   readonly environment: { readonly archiveVolume: string };
   readonly archive: Pick<Archive, 'stored' | 'isPaused'>;
-  readonly backups: Pick<BackupManager, 'listed'>;
+  readonly backups: Pick<BackupManager, 'listed' | 'listOffered'>;
   readonly peers: EarlierArchiveClient;
   readonly log: Log;
 }
-
-/** This much is left for the current system's WAL, in addition to space for its next backup. */
-const WAL_RESERVE = { share: 0.1, maxBytes: 5 * 1024 ** 3 };
 
 export class EarlierArchiveCopier implements Worker {
   readonly name = 'upgrade-archive-copy';
@@ -97,9 +95,8 @@ export class EarlierArchiveCopier implements Worker {
       const catalogue = await BackupCatalogue.open(location);
       await syncDirectory(location.volume);
       const { blocks, bsize } = await statfs(location.volume);
-      const reserveBytes =
-        Math.min(blocks * bsize * WAL_RESERVE.share, WAL_RESERVE.maxBytes) +
-        Math.max(0, ...backups.listed.map(({ bytes }) => bytes));
+      const reserveBytes = async (): Promise<number> =>
+        computeCopyReserveBytes(blocks * bsize, backups.listed, await backups.listOffered());
       const download = { ...work, peers, peer, catalogue, own, reserveBytes, log };
       await downloadEarlierArchive(download, offered);
       this.#onCopied();

@@ -31,26 +31,35 @@ interface Download extends WorkerRunContext {
   readonly catalogue: BackupCatalogue;
   readonly own: EarlierArchiveReader;
   /** The disk space to leave for the current system. */
-  readonly reserveBytes: number;
+  readonly reserveBytes: () => Promise<number>;
   readonly log: Log;
 }
 
 /** The WAL comes first, so that a restore from an unfinished copy cannot silently end early. */
 export async function downloadEarlierArchive(
   download: Download,
-  { folders, backups }: EarlierArchiveContents,
+  contents: EarlierArchiveContents,
 ): Promise<void> {
-  const { catalogue, own, progress } = download;
-  await catalogue.withWorkDirectory('copy', 'wal', async (staging) => {
-    for (const folder of Object.keys(folders).filter(isCopiedFolder)) {
-      const offered = await request(download, 'folder', { path: folder });
-      for (const file of selectMissingFiles(folder, offered, await own.list(folder))) {
-        await copyFile(download, folder, file, join(staging, file.name));
-      }
-      progress();
+  const claimSpace = await planSpace(download, contents);
+  await download.catalogue.withWorkDirectory('copy', 'wal', async (staging) => {
+    for await (const { folder, file } of listMissingFiles(download, contents)) {
+      await claimSpace(file.bytes);
+      await copyFile(download, folder, file, join(staging, file.name));
     }
   });
-  for (const id of backups) await copyBackup(download, id);
+  for (const id of contents.backups) await copyBackup(download, id, claimSpace);
+}
+
+async function* listMissingFiles(
+  download: Download,
+  { folders }: EarlierArchiveContents,
+): AsyncGenerator<{ folder: string; file: EarlierArchiveFile }> {
+  for (const folder of Object.keys(folders).filter(isCopiedFolder)) {
+    const offered = await request(download, 'folder', { path: folder });
+    const missing = selectMissingFiles(folder, offered, await download.own.list(folder));
+    yield* missing.map((file) => ({ folder, file }));
+    download.progress();
+  }
 }
 
 async function request<Kind extends keyof EarlierArchiveAnswers>(
@@ -67,13 +76,12 @@ async function request<Kind extends keyof EarlierArchiveAnswers>(
 async function copyFile(
   download: Download,
   folder: string,
-  { name, bytes, mtimeMs }: EarlierArchiveFile,
+  { name, mtimeMs }: EarlierArchiveFile,
   temporary: string,
 ): Promise<void> {
   const { peers, peer, catalogue, signal, progress, log } = download;
   const { systemIdentifier, directory } = catalogue;
   const path = `${folder}/${name}`;
-  await requireSpace(download, name, bytes);
   await downloadFile(temporary, await request(download, 'checksum', { path }), {
     openSource: (offset, limit) =>
       peers.openEarlierFile(peer, { systemIdentifier, path, offset }, limit),
@@ -101,27 +109,53 @@ async function copyFile(
   await syncDirectory(dirname(destination));
 }
 
-async function copyBackup(download: Download, id: string): Promise<void> {
-  const { peers, peer, catalogue, signal, progress, log } = download;
+function createCopier(download: Download): BackupCopier {
+  const { peers, peer, catalogue } = download;
   const { systemIdentifier } = catalogue;
-  const copier = new BackupCopier(catalogue, {
-    listFiles: () => request(download, 'backup', { id }),
+  return new BackupCopier(catalogue, {
+    listFiles: (_, id) => request(download, 'backup', { id }),
     openFile: (_, file, limit) => peers.openEarlierFile(peer, { ...file, systemIdentifier }, limit),
   });
+}
+
+async function copyBackup(download: Download, id: string, claimSpace: SpaceClaim): Promise<void> {
+  const { peer, catalogue, signal, progress, log } = download;
+  const { systemIdentifier } = catalogue;
+  const copier = createCopier(download);
   const options = { peer, id, signal, onProgress: progress };
   const existing = await catalogue.find(id);
   if (existing === null) {
-    await requireSpace(download, `backup ${id}`, (await copier.describe(peer, id, signal)).bytes);
+    await claimSpace((await copier.describe(peer, id, signal)).bytes);
     await copier.pull(options);
     log.info('Copied a backup from a peer', { id, peer, systemIdentifier });
   } else if (isBackupCorrupt(existing)) await copier.repair(options);
 }
 
-async function requireSpace(download: Download, what: string, bytes: number): Promise<void> {
-  await requireDiskSpace(download.catalogue.directory, {
-    errorPrefix: `could not store ${what}`,
-    volumeLabel: 'the archive volume',
-    bytes: bytes + download.reserveBytes,
-    hint: 'Enlarge the volume, or retain fewer backups',
-  });
+type SpaceClaim = (bytes: number) => Promise<void>;
+
+/**
+ * The result throws unless the whole rest of the archive fits. A copy that cannot finish would
+ * otherwise take all the space that retention frees, which the current system needs again.
+ */
+async function planSpace(
+  download: Download,
+  contents: EarlierArchiveContents,
+): Promise<SpaceClaim> {
+  const { catalogue, peer, signal, progress } = download;
+  let remainingBytes = 0;
+  for await (const { file } of listMissingFiles(download, contents)) remainingBytes += file.bytes;
+  const own = await catalogue.ids();
+  for (const id of contents.backups.filter((each) => !own.includes(each))) {
+    remainingBytes += (await createCopier(download).describe(peer, id, signal)).bytes;
+    progress();
+  }
+  return async (bytes) => {
+    await requireDiskSpace(catalogue.directory, {
+      errorPrefix: 'could not store the missing files',
+      volumeLabel: 'the archive volume',
+      bytes: Math.max(bytes, remainingBytes) + (await download.reserveBytes()),
+      hint: 'Enlarge the volume, or retain fewer backups',
+    });
+    remainingBytes -= bytes;
+  };
 }
