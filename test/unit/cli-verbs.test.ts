@@ -905,6 +905,13 @@ describe('commands', () => {
       expect(ran.code).to.equal(0);
     });
 
+    it('says that a failover continues after the request is withdrawn', async () => {
+      const situation = withState(primaryGone(), { change: electing });
+      const ran = await type('promote orders pg2 --wait 5', situation);
+      expect([ran.code, ran.state.request]).to.deep.equal([1, null]);
+      expect(ran.text).to.include('but a failover is in progress and may still promote a server');
+    });
+
     it('withdraws the request on timeout', async () => {
       const ran = await type('promote orders pg2 --wait 5', withReport(pair, 'pg2', null));
       expect(ran.code).to.equal(1);

@@ -10,7 +10,7 @@ import { buildSwitchoverWarnings } from '../../core/replication/subscribers';
 import { findSwitchoverBlocker } from '../../core/failover/switchover-blocker';
 import { usesSharedStorage } from '../../core/shared-storage/shared-storage';
 import { type ServerView, type ClusterView } from '../../core/situation';
-import { type PromotionRequest } from '../../core/state';
+import { type ClusterState, type PromotionRequest } from '../../core/state';
 import { setPromotionRequest } from '../../core/transitions/maintenance';
 import { type LoadedCluster } from '../cluster';
 import { requireConfirmation } from '../confirm';
@@ -181,9 +181,8 @@ async function waitUntilPrimary(
         afterGracePeriod(findPromotionBlocker(loaded), getServerState(loaded.status, to)),
     });
   } catch (error) {
-    if (await withdrawRequest(ports, cluster, request)) {
-      throw withSentence(error, WITHDRAWN_MESSAGE);
-    }
+    const state = await withdrawRequest(ports, cluster, request);
+    if (state !== null) throw withSentence(error, describeWithdrawal(state));
     throw addOperationInProgressHint(error, cluster);
   }
 }
@@ -221,7 +220,10 @@ async function waitForSynchronousStandbys(
 
 const STANDBY_RECONNECT_SECONDS = 10;
 
-const WITHDRAWN_MESSAGE = 'No server was promoted, and the request has been withdrawn';
+const describeWithdrawal = ({ change }: ClusterState): string =>
+  change?.kind === 'failover'
+    ? 'The request has been withdrawn, but a failover is in progress and may still promote a server'
+    : 'No server was promoted, and the request has been withdrawn';
 
 /**
  * Checks whether the operator aborted the switchover, which it records in `state.refusal`.
@@ -267,13 +269,13 @@ function findPromotionBlocker({ view, status }: LoadedCluster): BlockingProblem 
 
 /**
  * Withdraws a promotion request unless the operator has already acted on it. If `request` is null,
- * withdraws whichever request is pending. Returns true if a request was withdrawn.
+ * withdraws whichever request is pending. Returns the new state, or null if nothing was withdrawn.
  */
 async function withdrawRequest(
   ports: CliPorts,
   cluster: string,
   request: PromotionRequest | null,
-): Promise<boolean> {
+): Promise<ClusterState | null> {
   const { before, after } = await submitRequest(ports, cluster, {
     verb: 'promote',
     message: `the request to promote ${request?.to ?? 'another server'} was withdrawn`,
@@ -284,7 +286,7 @@ async function withdrawRequest(
       return isOurs && isOpen ? setPromotionRequest(state, null) : state;
     },
   });
-  return before !== after;
+  return before === after ? null : after;
 }
 
 function withSentence(error: unknown, sentence: string): unknown {
@@ -303,7 +305,7 @@ async function withdrawPendingRequest(
   server: string,
 ): Promise<ExitCode> {
   const { request, cluster } = view.state;
-  if (request !== null && (await withdrawRequest(ports, cluster, null))) {
+  if (request !== null && (await withdrawRequest(ports, cluster, null)) !== null) {
     const sentence = `${server} remains the primary of ${cluster}. The request to promote ${request.to} has been withdrawn.`;
     ports.output.print(sentence);
     return EXIT_SUCCESS;
