@@ -54,6 +54,11 @@ const URGENT_POLL_MS = 5;
  */
 const SHUTDOWN_PREPARATION_SHARE = 0.25;
 const SHUTDOWN_PREPARATION_MIN_MS = 15_000;
+/**
+ * In manual mode, only a drain starts a switchover, and only the operator can detect one. This wait allows
+ * for a change of its leader, but leaves half of the 10 s that Docker grants when it is stopped itself.
+ */
+const DRAIN_WAIT_MS = 5000;
 const ROUTINE_FIELDS = new Set([
   ...['lsn', 'sentLsn', 'upstreamLsn', 'promiseLeftMs', 'freeBytes', 'fullInMs', 'workers'],
   // These change with every WAL file.
@@ -213,7 +218,11 @@ export class Instance {
       return;
     }
     this.#options.log.info('Requesting a switchover before shutting down the primary');
-    this.#handover = setTimeout(() => this.#end(), this.#shutdownPreparationMs);
+    const firstMs = Math.min(DRAIN_WAIT_MS, this.#shutdownPreparationMs);
+    this.#handover = setTimeout(() => {
+      if (this.#keepsRole) this.#end();
+      else this.#handover = setTimeout(() => this.#end(), this.#preparationLeftMs);
+    }, firstMs);
     this.#state.set({ isLeaving: true });
   }
 
@@ -368,6 +377,17 @@ export class Instance {
     return isPrimary && (task.hasSuccessor === true || (task.contract?.peers.length ?? 0) > 0);
   }
 
+  /** Whether this is a primary in manual mode for which no switchover has started. */
+  get #keepsRole(): boolean {
+    const task = this.#state.values.assignment?.task;
+    return task?.kind === 'primary' && task.hasSuccessor === true && task.isAboutToStop !== true;
+  }
+
+  get #preparationLeftMs(): number {
+    const elapsedMs = performance.now() - (this.#terminatedAtMs ?? performance.now());
+    return Math.max(this.#shutdownPreparationMs - elapsedMs, 0);
+  }
+
   get #shutdownPreparationMs(): number {
     const { stopGraceMs } = this.#options;
     const preferredMs = Math.max(
@@ -490,7 +510,7 @@ export class Instance {
 
   async #shutDown(): Promise<void> {
     this.#preemptBackgroundWork('the instance manager is shutting down');
-    if (this.#handover === null) await this.#checkpointBeforeShutdown();
+    if (this.#handover === null || this.#keepsRole) await this.#checkpointBeforeShutdown();
     const totalMs = Math.max(this.#graceLeftMs, FAST_MIN_MS);
     await this.#runtime.postgres.stop({
       fast: { ...DEFAULT_SHUTDOWN_TIMEOUTS.fast, totalMs },
@@ -502,7 +522,7 @@ export class Instance {
   async #checkpointBeforeShutdown(): Promise<void> {
     if (this.#runtime.postgres.report.state !== 'primary') return;
     const timeout = new AbortController();
-    const timer = setTimeout(() => timeout.abort(), this.#shutdownPreparationMs);
+    const timer = setTimeout(() => timeout.abort(), this.#preparationLeftMs);
     try {
       await this.#runtime.perform({ kind: 'checkpoint-before-exit' }, timeout.signal);
     } catch (error) {

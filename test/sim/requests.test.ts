@@ -12,6 +12,7 @@ describe('clusters with an operation whose standby has failed', () => {
     [59, 'switch over from a drained node while a switchover waits for its lost target'],
     [217, 'do not replace a fenced primary for a command that was killed'],
     [301, 'switch to the declared primary after a command was killed'],
+    [1001, 'keep a primary whose container is stopped with manual failover'],
   ] as const) {
     it(title, async () => {
       const { violation } = await runRequestSeed(seed, null);

@@ -19,6 +19,10 @@ const BY = 'simulation';
 const SETTLE_MS = 30_000;
 /** Later seeds also draw manual failover, killed commands and immediate drains. */
 const LAST_PLAIN_SEED = 50;
+/** With manual failover, later seeds first stop the primary's container without a drain. */
+const LAST_SEED_WITHOUT_STOP = 1000;
+/** Docker kills its containers this long after it was asked to stop. */
+const DOCKER_SHUTDOWN_MS = 10_000;
 
 const declare = (world: World, primary: string): void =>
   world.changeSpec((spec) => ({ ...spec, primary }));
@@ -73,6 +77,13 @@ async function stopStandby(world: World): Promise<void> {
   await world.scheduler.runFor(5_000);
 }
 
+async function restartsInPlace(world: World): Promise<boolean> {
+  const container = world.node('n1').container!;
+  container.terminate();
+  await world.scheduler.runFor(DOCKER_SHUTDOWN_MS);
+  return !container.isRunning && (await writersAfter(world, SETTLE_MS)).join() === 'pg1';
+}
+
 export async function runRequestSeed(seed: number, trace: RunOptions['trace']): Promise<Outcome> {
   const random = new Random(seed).fork('requests');
   const [first, begin] = random.pick(Object.entries(OPERATIONS));
@@ -92,6 +103,9 @@ export async function runRequestSeed(seed: number, trace: RunOptions['trace']): 
       servers: spec.servers.map(({ upstream: _, ...server }) => server),
     }));
     await scheduler.runFor(8_000);
+    if (mode === 'manual' && seed > LAST_SEED_WITHOUT_STOP && !(await restartsInPlace(world))) {
+      fail('L5', 'a stopped container did not restart as the primary (manual failover)');
+    }
     const { temper } = world.postgresOf('pg1')!;
     const isEarly = random.chance(0.3);
     if (isEarly) await stopStandby(world);

@@ -322,7 +322,10 @@ describe('a server with damaged pages', () => {
   });
 
   it('is passed over when the primary must leave', () => {
-    expect(decide(withReport(damaged, 'pg1', { isLeaving: true })).because).to.match(
+    const failover = { ...damaged.record.spec.failover, mode: 'automatic' } as const;
+    const automatic = running({ ...damaged.record.spec, failover });
+    const situation = withReport(automatic, 'pg2', { findings: [CORRUPT] });
+    expect(decide(withReport(situation, 'pg1', { isLeaving: true })).because).to.match(
       /^pg3 should replace pg1/,
     );
   });

@@ -224,7 +224,7 @@ interface HandoverReason extends Pick<RoleChange, 'reason' | 'cause'> {
  * Returns the reason why the primary should step down, such as a drained node, or null if it can
  * remain the primary.
  */
-function findHandoverReason({ primary, swarm, state }: ClusterView): HandoverReason | null {
+function findHandoverReason({ primary, swarm, state, spec }: ClusterView): HandoverReason | null {
   if (primary === null) return null;
   const { name, nodeId, report } = primary;
   const isDiskFull = isDataVolumeFull(primary);
@@ -232,7 +232,10 @@ function findHandoverReason({ primary, swarm, state }: ClusterView): HandoverRea
   const node = swarm?.nodes.find(({ id }) => id === nodeId);
   if (node?.availability === 'drain') return urgent(`the node ${node.hostname} is drained`);
   if (isDiskFull) return urgent(`the data volume for ${name} is full`);
-  if (report?.isLeaving === true) return urgent(`the container for ${name} is shutting down`);
+  // In manual mode, no failover follows, and the next container resumes as the primary.
+  if (report?.isLeaving === true && spec.failover.mode === 'automatic') {
+    return urgent(`the container for ${name} is shutting down`);
+  }
   if (!isSwitchoverRequiredForRestart(state)) return null;
   return {
     reason: describeSwitchoverForRestart(state),
