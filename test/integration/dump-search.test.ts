@@ -1,18 +1,20 @@
 /** Starts each kind of dump during each kind of migration, and compares the dumped rows. */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { expect } from 'chai';
 import { Client } from 'pg';
 import { createDockerStreamDemuxer } from '../../src/adapters/frames';
+import { dumpLocalDatabase } from '../../src/adapters/postgres/dump-guard';
 import { withLocalConnection } from '../../src/adapters/postgres/local-connection';
 import { runProgram } from '../../src/adapters/postgres/programs';
 import { type BackupContext } from '../../src/instance/backup/backup-context';
 import { writeDump } from '../../src/instance/backup/dump';
 import { streamDump } from '../../src/instance/backup/streamed-dump';
 import { eventually } from '../support/eventually';
-import { BareServer } from './support/bare-server';
+import { BareServer, until } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';
 
 const ROWS = ['1\t¥', '2\ttwo'];
@@ -79,16 +81,16 @@ describe('the rows of a dump', function () {
     createDockerStreamDemuxer((name, bytes) => (parts[name] += bytes.toString()))(
       await buffer(frames),
     );
-    expect(JSON.parse(parts.stderr)).to.eql({ error: null, warnings: [] });
+    expect(JSON.parse(parts.stderr), parts.stderr).to.eql({ error: null, warnings: [] });
     expect(parts.stdout.match(/^-- PostgreSQL database dump$/gm)).to.have.length(1);
     return parts.stdout;
   }
 
-  async function backUp(): Promise<string> {
+  async function backUp({ address } = server): Promise<string> {
     const directory = mkdtempSync(join(root!, 'backup-'));
-    await withLocalConnection(server.address, async (connection) => {
+    await withLocalConnection(address, async (connection) => {
       await writeDump(directory, {
-        source: { binDirectory, connection, machine: { ...server.address, majorVersion: 15 } },
+        source: { binDirectory, connection, machine: { ...address, majorVersion: 15 } },
         order: { compression: 'none' },
         signal: new AbortController().signal,
         onProgress: () => undefined,
@@ -120,6 +122,24 @@ describe('the rows of a dump', function () {
       });
     }
 
+    // A partial dump could not select the table before it exists.
+    for (const migration of kind === 'a streamed table' ? [] : MIGRATIONS) {
+      it(`are complete or refused in ${kind} if a new table gets: ${migration}`, async () => {
+        await client.query('drop table if exists first; alter table item rename to first');
+        await client.query('begin; alter table first alter id type smallint');
+        const result = dump().then(rowsIn, String);
+        for (const next of ['lock first; create table item as table first', migration]) {
+          await until(() => server.sql('select count(*) from pg_locks where not granted') === '1');
+          await client.query(`commit; begin; ${next}`);
+        }
+        await client.query('select pg_sleep(1); commit');
+        const isRefused = String(await result).includes(
+          'could lack the rows of the new table public.item',
+        );
+        if (!isRefused || migration.startsWith('lock')) expect(await result).to.eql(ROWS);
+      });
+    }
+
     for (const [setup, job] of JOBS) {
       it(`are complete in ${kind} beside a job that repeats: ${job}`, async () => {
         await client.query(setup);
@@ -139,4 +159,58 @@ describe('the rows of a dump', function () {
       });
     }
   }
+
+  it('are read again if a table is created and rewritten after the first listing', async () => {
+    await client.query('drop table item');
+    let attempts = 0;
+    await dumpLocalDatabase(
+      { address: server.address, signal: new AbortController().signal },
+      async () => {
+        attempts += 1;
+        for (const sql of attempts === 1 ? [CREATE, 'truncate item'] : []) await client.query(sql);
+      },
+    );
+    expect(attempts).to.equal(2);
+  });
+
+  describe('on a standby with unlogged tables and many partitions', () => {
+    let standby: BareServer;
+
+    before(async () => {
+      await client.query(`alter database postgres reset all; create unlogged table cache as select 1;
+        create table event (n int) partition by list (n)`);
+      for (let n = 0; n < 500; n += 1) {
+        await client.query(`create table event_${n} partition of event for values in (${n})`);
+      }
+      standby = await BareServer.create(binDirectory, ['--no-sync']);
+      const file = join(standby.directory, 'postgresql.conf');
+      const settings = readFileSync(file);
+      rmSync(standby.directory, { recursive: true });
+      const clone = standby.help(join(binDirectory, 'pg_basebackup'), [
+        ...['-RN', '--checkpoint=fast', '-D', standby.directory, '-U', 'postgres'],
+        ...['-h', server.directory, '-p', `${server.address.port}`],
+      ]);
+      await once(clone, 'exit');
+      writeFileSync(file, settings);
+      await standby.start();
+    });
+
+    after(async () => {
+      await standby.quiet();
+      await standby.gone();
+      standby.remove();
+    });
+
+    for (const migration of MIGRATIONS) {
+      it(`are complete in a backup that starts during: ${migration}`, async () => {
+        await client.query(`begin; ${migration}`);
+        const lsn = server.sql('select pg_switch_wal()');
+        await until(() => standby.sql(`select pg_last_wal_replay_lsn() >= '${lsn}'`) === 't');
+        const script = backUp(standby);
+        await until(() => standby.sql('select count(*) from pg_locks where not granted') === '1');
+        await client.query('commit');
+        expect(rowsIn(await script)).to.eql(ROWS);
+      });
+    }
+  });
 });

@@ -12,15 +12,34 @@ import { withLocalConnection, type LocalPostgresAddress } from './local-connecti
 import { type ProgramOptions } from './programs';
 import { queryRows } from './statement-runner';
 
-/** The names are escaped, because those in a SQL_ASCII database may be invalid in any encoding. */
-export const TABLE_FILES_SQL = `
-select c.oid::text, relfilenode::text as file,
-       encode(convert_to(format('%I.%I', nspname, relname), 'SQL_ASCII'), 'escape') as name
+const FROM_TABLES = `
   from pg_class c join pg_namespace n on n.oid = relnamespace
  where relkind in ('r', 'p') and relpersistence <> 't' and c.oid >= 16384
    and c.oid not in (
      select objid from pg_depend join pg_extension e on e.oid = refobjid
       where classid = 'pg_class'::regclass and deptype = 'e' and objid <> all (coalesce(extconfig, '{}')))`;
+
+/** The names are escaped, because those in a SQL_ASCII database may be invalid in any encoding. */
+export const TABLE_FILES_SQL = `
+select c.oid::text, relfilenode::text as file,
+       encode(convert_to(format('%I.%I', nspname, relname), 'SQL_ASCII'), 'escape') as name ${FROM_TABLES}`;
+
+/**
+ * Locks the tables that were created while the dump waited for its early locks. The query reads the
+ * dump's snapshot, whereas the cast and the function read the current catalog.
+ */
+const LOCK_NEW_TABLES_SQL = `
+do $$ declare t record; begin
+  for t in select c.oid, relfilenode, format('%I.%I', nspname, relname) as name ${FROM_TABLES}
+    and c.oid not in (select relation from pg_locks where pid = pg_backend_pid() and locktype = 'relation')
+    order by c.oid
+  loop
+    execute format('lock table %s in access share mode', t.name);
+    if t.name::regclass <> t.oid or pg_relation_filenode(t.oid) <> t.relfilenode then
+      raise 'the dump could lack the rows of the new table %, which was truncated or rewritten while it was starting. Try again after the job or migration that changes it', t.name;
+    end if;
+  end loop;
+end $$;`;
 
 /** pg_dump would use `client_encoding`, which may change or fail to represent some values. */
 const ENCODING_SQL = "select '--encoding=' || current_setting('server_encoding') as argument";
@@ -101,10 +120,11 @@ export async function dumpLocalDatabase(
   } catch (error) {
     if (!(error instanceof RewrittenTablesError)) throw error;
     tables = await listTables();
-    if (listSelectedOids !== undefined) {
-      tables = findSelectedTables(tables, await listSelectedOids(), await listTables());
-    }
-    const sql = `set lock_timeout = ${lockTimeoutMs}; ${buildLockSql(tables)} set lock_timeout = 0`;
+    const locks =
+      listSelectedOids === undefined
+        ? buildLockSql(tables) + LOCK_NEW_TABLES_SQL
+        : buildLockSql(findSelectedTables(tables, await listSelectedOids(), await listTables()));
+    const sql = `set lock_timeout = ${lockTimeoutMs}; ${locks} set lock_timeout = 0`;
     await withEarlyLocks(address, sql, async ({ socketDirectory, hasLocked }) => {
       await attempt([`--host=${socketDirectory}`], hasLocked);
     });

@@ -14,7 +14,10 @@ export function listRewrittenTables(
   after: readonly TableFile[],
 ): readonly string[] {
   const earlier = new Map(before.map(({ name, file }) => [name, file]));
-  return after.flatMap(({ name, file }) => ((earlier.get(name) ?? file) === file ? [] : [name]));
+  // A new table's first file is named after its OID. A partitioned table has no file.
+  return after
+    .filter(({ name, file, oid }) => file !== (earlier.get(name) ?? (file === '0' ? file : oid)))
+    .map(({ name }) => name);
 }
 
 /**
