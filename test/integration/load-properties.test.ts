@@ -257,6 +257,7 @@ describe('a loaded database', function () {
     for (const argument of [
       'named',
       'named admin',
+      'named admin localhost',
       "'named'",
       'named ;',
       ':name',
@@ -266,6 +267,22 @@ describe('a loaded database', function () {
       expect(await loader.load(Buffer.from(script)), argument).to.match(/^named$|not supported/);
       expect(await sql('table t', 'named'), argument).to.equal('1');
     }
+  });
+
+  for (const argument of ['- admin', 'shop admin', '"my shop" "an admin";', "'shop'"]) {
+    it(`has the chosen name and all rows after \\connect ${argument}`, async () => {
+      const connect = `\\connect ${argument}\n`;
+      const script = `${connect}create table t as select 1;\n${connect}insert into t values (2);`;
+      const options = { database: 'chosen', isDatabaseChosen: true };
+      expect(await loader.load(Buffer.from(script), options)).to.equal('chosen');
+      expect(await sql('select array(table t)', 'chosen')).to.equal('{1,2}');
+    });
+  }
+
+  it('keeps a name that ends in byte 0xA0 after \\connect', async () => {
+    const script = 'create database città;\n\\c città\r\n\\c - admin\ncreate table t as select 1;';
+    expect(await loader.load(Buffer.from(script))).to.equal('città');
+    expect(await sql('table t', 'città')).to.equal('1');
   });
 
   it("refreshes a materialized view under its owner's policies", async () => {

@@ -121,6 +121,11 @@ describe("a dump's statements", () => {
       `\\connect -reuse-previous=on "dbname='o\\'d ""x'"`,
       '\\copy t',
     ];
-    expect(commands.map(parseConnectCommand)).to.deep.equal(['app', 'My App', `o'd "x`, null]);
+    expect(commands.map((each) => parseConnectCommand(each)?.database ?? null)).to.deep.equal([
+      'app',
+      'My App',
+      `o'd "x`,
+      null,
+    ]);
   });
 });

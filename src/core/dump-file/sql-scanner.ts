@@ -21,6 +21,8 @@ const MAX_HELD = 256 * 1024;
 const LOOKAHEAD = 128;
 
 const WHITE_SPACE = /[ \t\r\f\v]+|\n/y;
+/** `trimEnd` would also remove the byte 0xA0, in which a UTF-8 character can end. */
+const TRAILING_SPACE = /(?<![ \t\r\f\v])[ \t\r\f\v]+$/;
 /** A comment also ends at a carriage return, but a meta-command does not. */
 const LINE_ENDS = { comment: /[\r\n]/g, command: /\n/g };
 /**
@@ -116,7 +118,7 @@ export class SqlScanner {
   #scanLine(kind: keyof typeof LINE_ENDS, isLast: boolean): boolean {
     const end = this.#find(LINE_ENDS[kind], Infinity)?.index;
     if (end !== undefined || isLast) {
-      const text = this.#take(end ?? this.#input.length).trimEnd();
+      const text = this.#take(end ?? this.#input.length).replace(TRAILING_SPACE, '');
       this.#parts.push({ kind, text });
       if (CONNECT.test(text)) this.#hasEscapes = false;
     } else if (this.#input.length - this.#at <= MAX_HELD) return false;

@@ -158,17 +158,31 @@ export function classifyLeadingStatement(text: string): 'setup' | 'cleanup' | 'c
   return CLEANUP.test(text) ? 'cleanup' : 'contents';
 }
 
-/** Returns the database that a `\connect` command names, or null for any other command or form. */
-export function parseConnectCommand(command: string): string | null {
-  const [, argument] = /^\\c(?:onnect)?\s+(?:-reuse-previous=on\s+)?(.+)$/.exec(command) ?? [];
+export interface ConnectCommand {
+  /** Null for the current database. */
+  readonly database: string | null;
+  readonly hasUser: boolean;
+}
+
+/** Excludes variables and escapes, which only psql could expand. */
+const ARGUMENT = String.raw`("(?:[^"]|"")+"|'[^'"\\]+'|[^ \t'":\\\x60]+?)`;
+const CONNECT = new RegExp(
+  String.raw`^\\c(?:onnect)?\s+(?:-reuse-previous=on\s+)?${ARGUMENT}(?:[ \t]+${ARGUMENT})??[ \t;]*$`,
+);
+
+/** Returns null for any other command, and for a `\connect` with a host or other connection options. */
+export function parseConnectCommand(command: string): ConnectCommand | null {
+  const [, argument, user = '-'] = CONNECT.exec(command) ?? [];
   if (argument === undefined) return null;
-  const bare = argument.replace(/[ \t]*;$/, '');
-  // Further arguments, variables and connection options must not become a part of the name.
-  if (!/^("([^"]|"")+"|[^ \t'":]+)$/.test(bare) || bare === '-') return null;
-  const text = bare.startsWith('"') ? unquoteIdentifier(bare) : bare;
-  if (!/=|^postgres(ql)?:\/\//.test(text)) return text;
+  const hasUser = user !== '-';
+  if (argument === '-') return { database: null, hasUser };
+  const text = argument.startsWith('"')
+    ? unquoteIdentifier(argument)
+    : argument.replaceAll("'", '');
+  if (!/=|^postgres(ql)?:\/\//.test(text)) return { database: text, hasUser };
   const [, quoted, plain] = /^dbname=(?:'((?:[^'\\]|\\.)*)'|([^ \t']+))$/.exec(text) ?? [];
-  return quoted?.replaceAll(/\\(.)/g, '$1') ?? plain ?? null;
+  const database = quoted?.replaceAll(/\\(.)/g, '$1') ?? plain;
+  return database === undefined ? null : { database, hasUser };
 }
 
 /** Adapts a statement about a new role to a cluster in which the original grantor may be missing. */

@@ -20,6 +20,7 @@ import {
   classifyStatement,
   parseConnectCommand,
   removeOwnership,
+  type ConnectCommand,
   type DumpStatement,
 } from '../../../core/dump-file/statements';
 import { buildMarkRoleSql } from '../../../core/dump-file/new-roles';
@@ -153,9 +154,9 @@ export class ScriptLoader {
   async *#translateParts(parts: readonly ScriptPart[]): AsyncGenerator<Buffer | string> {
     let text = '';
     for (const part of parts) {
-      const database = part.kind === 'command' ? parseConnectCommand(part.text) : null;
+      const connect = part.kind === 'command' ? parseConnectCommand(part.text) : null;
       const isCron = part.kind === 'statement' && createsCronExtension(part.text);
-      if (database === null && !isCron) {
+      if (connect === null && !isCron) {
         const translated = this.#translatePart(part);
         text += typeof translated === 'string' ? translated : await translated;
         continue;
@@ -163,14 +164,21 @@ export class ScriptLoader {
       yield Buffer.from(text, 'latin1');
       // Creating pg_cron renames the database, so the session must end.
       this.#needsCron = isCron;
-      if (database !== null) {
-        this.#current = await this.#findDatabase(decode(database));
-        [this.#setup, this.#isInSetup] = ['', true];
-      }
+      if (connect !== null) await this.#connect(connect);
       text = this.#setup;
       yield this.#current;
     }
     yield Buffer.from(text, 'latin1');
+  }
+
+  async #connect({ database, hasUser }: ConnectCommand): Promise<void> {
+    if (database !== null) this.#current = await this.#findDatabase(decode(database));
+    [this.#setup, this.#isInSetup] = ['', true];
+    if (hasUser) {
+      this.#notes.add(
+        "The user in \\connect was ignored, so objects for which the file sets no owner belong to the database's owner.",
+      );
+    }
   }
 
   async #findDatabase(name: string): Promise<string> {
