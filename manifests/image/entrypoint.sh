@@ -63,12 +63,21 @@ move_runtime_files_to_memory() {
   ln -s "$memory/run" "$run"
 }
 
+# Swarm starts a container only once. After `docker restart`, it would neither update nor stop this one,
+# which would keep the volume from its replacement. The link remains from the first start.
+exit_if_restarted() {
+  if [ -z "${PGSWARM_TASK:-}" ] || [ ! -L /run/pgswarm ]; then return; fi
+  log error "This container cannot be restarted, because its Swarm task has ended. Swarm starts a new container instead."
+  exit 1
+}
+
 unset PGSWARM_VOLUME_PROBLEM
 
 if [ "${1:-}" = instance ]; then
   # Each file operation on a hung volume occupies one of Node's I/O threads. With the default of
   # four, a hung archive volume would also block the workers that use other volumes.
   export UV_THREADPOOL_SIZE=${UV_THREADPOOL_SIZE:-32}
+  exit_if_restarted
   move_runtime_files_to_memory
   # On shared storage, each server has its own directory.
   [ -z "${PGSWARM_SHARED_DIR:-}" ] || (umask 077 && mkdir -p "$data") 2> /dev/null || true

@@ -219,6 +219,26 @@ describe('infrastructure faults', function () {
     await remove();
   });
 
+  it("ends a server's container that is restarted outside Swarm", async () => {
+    await apply();
+    await deployment.ready(CLUSTER);
+    const { node, id } = (await deployment.containers(`pgswarm-${CLUSTER}-pg2`))[0]!;
+    // Whether `docker restart` reaches the entrypoint depends on the other containers on the node.
+    const start = [
+      'docker',
+      'exec',
+      id,
+      'timeout',
+      '10',
+      '/usr/local/bin/pgswarm-entrypoint',
+      'instance',
+    ];
+    const { code, stdout } = await deployment.lab.exec(node, start);
+    expect(stdout).to.include('This container cannot be restarted');
+    expect(code).to.equal(1);
+    await remove();
+  });
+
   it('recreates deleted services and secrets with the same passwords', async () => {
     const NOWHERE = 'node.labels.nowhere==true';
     const names = ['pg1', 'pg2'].map((server) => `pgswarm-${CLUSTER}-${server}`);
