@@ -65,6 +65,17 @@ describe('container settings that a node can refuse', () => {
     }
   }
 
+  it('are tried in a service whose name Docker accepts', () => {
+    for (const length of [19, 20, 24]) {
+      const primary = 's'.repeat(length);
+      const servers = [{ ...spec().servers[0]!, name: primary }];
+      const before = { cluster: 'c'.repeat(30), primary, servers };
+      const { rule, steps } = decide(edited(before, reserving(1e9)));
+      expect(rule).to.equal('settings-check-begin');
+      expect((steps[0] as { service: DesiredService }).service.name).to.have.length.at.most(63);
+    }
+  });
+
   it('do not include a lower reservation', () => {
     expect(decide(edited(reserving(5e9), reserving(1e9))).rule).to.equal('service-update');
   });

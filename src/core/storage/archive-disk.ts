@@ -14,7 +14,7 @@ import { type DesiredService, type DesiredServiceSpec } from '../steps';
 import { ARCHIVE_MOUNT_PATH, OFF_SITE_MOUNT_PATH } from '../swarm/desired';
 import { isPinnedToNode } from '../swarm/endpoints';
 import { readServiceImage } from '../swarm/image';
-import { buildCheckService, DISK_CHECK_SUFFIXES } from '../swarm/image-checks';
+import { buildCheckService, DISK_CHECK_SUFFIXES, serverCheckName } from '../swarm/image-checks';
 import { findLastStartError } from '../swarm/tasks';
 import { volumeSource } from './location';
 import { buildVolumeMount } from './mounts';
@@ -86,7 +86,7 @@ function lacksArchivePlugin(
 }
 
 const diskCheckName = (cluster: string, server: string, kind: OptionalMount): string =>
-  `${serviceName(cluster, server)}${DISK_CHECK_SUFFIXES[kind]}`;
+  serverCheckName(serviceName(cluster, server), DISK_CHECK_SUFFIXES[kind]);
 
 const isDiskBack = (
   { observation, record }: ClusterSnapshot,

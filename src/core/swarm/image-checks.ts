@@ -16,6 +16,14 @@ export const IMAGE_CHECK_LABEL = 'dev.pgswarm.image-check';
 /** Ends the name of a disk check. See `core/storage/archive-disk.ts`. */
 export const DISK_CHECK_SUFFIXES = { archive: '_disk', offSite: '_copy' } as const;
 
+const MAX_SERVICE_NAME_LENGTH = 63;
+
+/** A server's own service name can reach Docker's limit. A shorter prefix then makes room for the suffix. */
+export function serverCheckName(service: string, suffix: '_disk' | '_copy' | '_test'): string {
+  const name = `${service}${suffix}`;
+  return name.length > MAX_SERVICE_NAME_LENGTH ? name.replace('pgswarm-', 'pg_') : name;
+}
+
 export interface NeededImage {
   readonly nodeId: string;
   readonly hostname: string;

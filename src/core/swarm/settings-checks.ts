@@ -9,14 +9,14 @@ import { type DesiredService, type DesiredServiceSpec, type SwarmStep } from '..
 import { findServiceDrifts, type ServiceDrift } from './drift';
 import { isPinnedToNode } from './endpoints';
 import { isSameImage } from './image';
-import { buildCheckService } from './image-checks';
+import { buildCheckService, serverCheckName } from './image-checks';
 
 type Amount = 'NanoCPUs' | 'MemoryBytes';
 type Resources = Partial<Record<'Limits' | 'Reservations', Partial<Record<Amount, number>>>>;
 
 const REFUSABLE_DIFFERENCE = /^(log driver|ulimit|limit of NanoCPUs) /;
 
-const checkName = ({ name }: DesiredService): string => `${name}_test`;
+const checkName = ({ name }: DesiredService): string => serverCheckName(name, '_test');
 
 const resourcesOf = (spec: unknown): Resources =>
   (spec as Partial<DesiredServiceSpec>).TaskTemplate?.Resources ?? {};
