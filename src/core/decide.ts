@@ -7,8 +7,9 @@
 import { describeCommit } from './git/source';
 import { type ReconcileStep } from './steps';
 import { createInitialClusterState } from './state';
-import { type ClusterSnapshot, type ClusterView } from './situation';
+import { type ClusterSnapshot, type ClusterView, type ServerView } from './situation';
 import { buildClusterView } from './build-view';
+import { isDown } from './restarts/gate';
 import { type FailedCondition, type Rule } from './rules/rule';
 import { archiveRules } from './rules/archive';
 import { backupRules } from './rules/backup';
@@ -183,12 +184,17 @@ const REPAIR_RULES = swarmObjectRules.filter(({ id }) =>
   ['network-create', 'secrets-create', 'services-create', 'service-update'].includes(id),
 );
 
-/** Finds steps that let a server start, without stopping one that is reporting. */
-function findServiceRepair(view: ClusterView): Omit<Decision, 'findings'> | null {
+/**
+ * Finds steps that let a server start. A server that is reporting is stopped only if it cannot run
+ * PostgreSQL during a role change, because a major upgrade works while PostgreSQL is stopped.
+ */
+function findServiceRepair(view: ClusterView, waiting: string): Omit<Decision, 'findings'> | null {
   if (view.state.paused !== null) return null;
+  const mayStop = (server: ServerView): boolean =>
+    server.report === null || (waiting !== 'major-upgrade-await' && isDown(server, view));
   const stopsServer = (step: ReconcileStep): boolean =>
     step.kind === 'update-service' &&
-    view.servers.some(({ name, report }) => name === step.service.server && report !== null);
+    view.servers.some((server) => server.name === step.service.server && !mayStop(server));
   for (const { id, evaluate } of REPAIR_RULES) {
     const outcome = evaluate(view);
     if (outcome === null || outcome.steps.some(stopsServer)) continue;
@@ -213,7 +219,7 @@ function evaluate(view: ClusterView): Decision {
     }
     findings.push({ rule: id, because, condition });
     if (!blocks) continue;
-    const repair = WAITS_FOR_SERVERS.includes(id) ? findServiceRepair(view) : null;
+    const repair = WAITS_FOR_SERVERS.includes(id) ? findServiceRepair(view, id) : null;
     if (repair !== null) return { ...repair, findings };
     break;
   }

@@ -1,5 +1,7 @@
 import { expect } from 'chai';
 import { FAMILIES } from './families';
+import { REPAIRING_UPDATE_FAULTS } from './lasting/administration';
+import { runLastingSeed } from './lasting/run';
 
 describe('clusters whose Swarm is being administered', () => {
   for (const [seed, title] of [
@@ -15,4 +17,10 @@ describe('clusters whose Swarm is being administered', () => {
       expect(violation, `npm run sim -- --swarm --replay ${seed} --trace`).to.equal(null);
     });
   }
+
+  it('update a server that cannot start PostgreSQL during its promotion', async () => {
+    const options = { servers: null, trace: null };
+    const { violation } = await runLastingSeed(1, options, REPAIRING_UPDATE_FAULTS);
+    expect(violation).to.equal(null);
+  });
 });

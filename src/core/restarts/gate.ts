@@ -174,7 +174,8 @@ function findBusyPeer(
   return busy === undefined ? null : `${busy.name} is starting or is not running`;
 }
 
-const isDown = (server: ServerView, view: ClusterView): boolean =>
+/** Whether the server reports a problem and PostgreSQL is known not to be working. */
+export const isDown = (server: ServerView, view: ClusterView): boolean =>
   server.report?.problem != null && !mayBeWorking(server, view) && !hasUnknownState(server);
 
 const hasUnknownState = ({ report }: ServerView): boolean =>

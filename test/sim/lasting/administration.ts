@@ -116,6 +116,9 @@ const FIRST_OFF_SITE_SEED = 20_000;
 const FIRST_NODE_MISHAP_SEED = 30_000;
 const FIRST_REPAIRING_UPDATE_SEED = 40_000;
 
+/** Updates that must repair servers in the middle of a failover. */
+export const REPAIRING_UPDATE_FAULTS = [CONTAINER_REMOVED, POWER_LOST, ALL_NEED_UPDATE];
+
 export const listAdministrationFaults = (seed: number): readonly LastingFault[] => [
   ...ADMINISTRATION_FAULTS,
   ...(seed < FIRST_OFF_SITE_SEED ? [] : [OFF_SITE_VOLUME_LOST]),
