@@ -86,6 +86,7 @@ export class Operator {
   #sourceWarnings: readonly GitSourceProblem[] = [];
   #overlay: OverlayView | null = null;
   #effectiveAtMs = 0;
+  #electedCutOffAtMs: number | null = null;
   #listTimer: NodeJS.Timeout | null = null;
 
   constructor(ports: OperatorPorts) {
@@ -101,6 +102,8 @@ export class Operator {
     this.#haveLeasesExpired = haveLeasesExpired;
     this.#stablePeriod = null;
     this.#effectiveAtMs = this.#ports.clock.monotonicMs();
+    const isElectedCutOff = this.#overlay !== null && isCutOff(this.#overlay);
+    this.#electedCutOffAtMs = isElectedCutOff ? this.#effectiveAtMs : null;
     this.#handoverAttempts = updateLeadershipTransferAttempts(
       this.#handoverAttempts,
       this.#ports.clock.monotonicMs(),
@@ -141,7 +144,12 @@ export class Operator {
     const hosts = this.#nodes().flatMap(({ id, hostname }) => (ids.includes(id) ? [hostname] : []));
     const hearsNoCluster =
       controllers.length > 0 && controllers.every(({ isOutOfTouch }) => isOutOfTouch);
-    const resignation = findResignation(view, hosts, hearsNoCluster);
+    const resignation = findResignation(view, {
+      primaryNodes: hosts,
+      hearsNoCluster,
+      isOutnumbered: controllers.length > 0 && controllers.every((each) => each.isInSmallerPart),
+      electedCutOffAtMs: this.#electedCutOffAtMs,
+    });
     // A leader that serves no cluster has no reason to back off.
     if (
       resignation === null ||

@@ -1,6 +1,7 @@
 /** The kinds of random scenario. A family and a seed determine a run. */
 import { runEditSeed } from './edits/run';
 import { listAdministrationFaults } from './lasting/administration';
+import { runPartitionSeed } from './lasting/partitions';
 import { runLastingSeed } from './lasting/run';
 import { runRequestSeed } from './requests';
 import { runSeed, type Outcome, type RunOptions } from './run';
@@ -11,6 +12,7 @@ export const FAMILIES = {
   faults: (seed, options) => runSeed(seed, { ...options, storage: 'some', managers: 'some' }),
   edits: (seed, { trace }) => runEditSeed(seed, trace),
   lasting: runLastingSeed,
+  partitions: runPartitionSeed,
   requests: (seed, { trace }) => runRequestSeed(seed, trace),
   swarm: (seed, options) => runLastingSeed(seed, options, listAdministrationFaults(seed)),
 } as const satisfies Record<string, Run>;

@@ -13,6 +13,7 @@ async function main(): Promise<number> {
       replay: { type: 'string' },
       trace: { type: 'boolean', default: false },
       lasting: { type: 'boolean', default: false },
+      partitions: { type: 'boolean', default: false },
       swarm: { type: 'boolean', default: false },
       requests: { type: 'boolean', default: false },
       edits: { type: 'boolean', default: false },
@@ -20,7 +21,9 @@ async function main(): Promise<number> {
   });
   const servers = values.servers === undefined ? null : values.servers === '2' ? 2 : 3;
   const family =
-    (['edits', 'lasting', 'requests', 'swarm'] as const).find((name) => values[name]) ?? 'faults';
+    (['edits', 'lasting', 'partitions', 'requests', 'swarm'] as const).find(
+      (name) => values[name],
+    ) ?? 'faults';
   const run: Run = async (seed, trace) => await FAMILIES[family](seed, { servers, trace });
   return values.replay === undefined
     ? await runMany(

@@ -7,6 +7,7 @@ import { type ClusterView } from '../situation';
 import { isBroken, isCutOff, lastWorkedAtMs, reportedLinks } from './links';
 import { type Link, type OverlayView } from './links';
 import { canAcknowledgeCommits } from '../replication/sync';
+import { isFencingQuorumReachable } from '../failover/fencing-quorum';
 import { CUT_OFF_PATIENCE_MS } from '../failover/primary-failure';
 
 /**
@@ -22,35 +23,56 @@ export interface Resignation {
 }
 
 /**
- * `primaryNodes` contains the host names of the nodes that run a primary. `hearsNoCluster` means that this
- * operator has had time to hear from the servers, but is out of touch with every cluster.
+ * Connected operators have precedence in an election. A leader that was elected although it was cut off
+ * was therefore chosen by name, and gets this long to find the servers and complete a failover.
  */
-export function findResignation(
-  view: OverlayView,
-  primaryNodes: readonly string[],
-  hearsNoCluster = false,
-): Resignation | null {
-  const { self, links } = view;
-  if (isCutOff(view)) {
-    // If the overlay has failed on all nodes, only a leader on a primary's node can renew its lease.
-    const withPrimary = links.find(({ peer }) => primaryNodes.includes(peer.node));
-    const next = hearsNoCluster ? findNextOperator(view) : undefined;
-    return {
-      successor:
-        next ?? (primaryNodes.includes(self.node) ? null : (withPrimary?.peer.node ?? null)),
-      because: 'This operator cannot reach any other operator over the overlay network.',
-    };
-  }
+const TURN_MS = CUT_OFF_PATIENCE_MS + 15_000;
+
+/** What the leader knows about its clusters and its own election. */
+export interface LeaderStanding {
+  /** The host names of the nodes that run a primary. */
+  readonly primaryNodes: readonly string[];
+  /** Whether `isOutOfTouch` holds for every cluster. */
+  readonly hearsNoCluster?: boolean;
+  /** Whether `isInSmallerPart` holds for every cluster. */
+  readonly isOutnumbered?: boolean;
+  /** When this operator became the leader, if it was cut off at that time. */
+  readonly electedCutOffAtMs?: number | null;
+}
+
+function findCutOffResignation(view: OverlayView, standing: LeaderStanding): Resignation | null {
+  const { primaryNodes, hearsNoCluster = false, electedCutOffAtMs } = standing;
+  // If the overlay has failed on all nodes, only a leader on a primary's node can renew its lease.
+  const withPrimary = primaryNodes.includes(view.self.node)
+    ? undefined
+    : view.links.find(({ peer }) => primaryNodes.includes(peer.node));
+  const successor = (hearsNoCluster ? findNextOperator(view) : withPrimary?.peer.node) ?? null;
+  if (successor === null && view.nowMs - (electedCutOffAtMs ?? -Infinity) < TURN_MS) return null;
+  return {
+    successor,
+    because: 'This operator cannot reach any other operator over the overlay network.',
+  };
+}
+
+export function findResignation(view: OverlayView, standing: LeaderStanding): Resignation | null {
+  if (isCutOff(view)) return findCutOffResignation(view, standing);
+  const { links } = view;
   const broken = links.filter((link) => isBroken(link, view));
   if (broken.length === 0) return null;
   const better = links.find(
     (link) => !broken.includes(link) && broken.every((lost) => stillReaches(link, lost, view)),
   );
-  if (better === undefined) return null;
   const nodes = broken.map(({ peer }) => peer.node).join(', ');
+  if (better !== undefined) {
+    return {
+      successor: better.peer.node,
+      because: `This operator cannot reach ${nodes} over the overlay network, but the operator on ${better.peer.node} can.`,
+    };
+  }
+  if (standing.isOutnumbered !== true) return null;
   return {
-    successor: better.peer.node,
-    because: `This operator cannot reach ${nodes} over the overlay network, but the operator on ${better.peer.node} can.`,
+    successor: findNextOperator({ ...view, links: broken }) ?? null,
+    because: `This operator reaches too few servers, and cannot reach ${nodes} over the overlay network.`,
   };
 }
 
@@ -111,12 +133,17 @@ function countServersToReach({ spec, state, swarm, servers, primary }: ClusterVi
 export const prefersPrimaryNode = (view: ClusterView): boolean =>
   view.primary?.lastReport != null || countServersToReach(view) === null;
 
+/** The last report of a standby that has been cut off since then still says that it is streaming. */
+function isCommitting({ state, servers, primary, situation }: ClusterView): boolean {
+  const fresh = Object.entries(situation.observation.reports).filter(([server]) =>
+    servers.some(({ name, report }) => name === server && report !== null),
+  );
+  return primary?.asPrimary != null && canAcknowledgeCommits(state, Object.fromEntries(fresh));
+}
+
 function reachesTooFewServers(view: ClusterView): boolean {
-  const { state, servers, primary, situation } = view;
-  if (state.request !== null) return false;
-  if (primary?.asPrimary != null && canAcknowledgeCommits(state, situation.observation.reports)) {
-    return false;
-  }
+  const { state, servers } = view;
+  if (state.request !== null || isCommitting(view)) return false;
   return servers.filter(({ report }) => report !== null).length < (countServersToReach(view) ?? 0);
 }
 
@@ -135,4 +162,21 @@ export function isOutOfTouch(view: ClusterView): boolean {
   return servers.every(
     ({ name, report }) => report === null || (needed.length > 0 && !needed.includes(name)),
   );
+}
+
+/**
+ * Whether the servers that run beyond this leader's reach could commit, while those within reach cannot.
+ * If the overlay network is divided, only an operator in the other part can then act.
+ */
+export function isInSmallerPart(view: ClusterView): boolean {
+  const { primary, servers, state, spec, nowMs, situation } = view;
+  if (nowMs - situation.observation.leadingSinceMs < CONTACT_TIMEOUT_MS) return false;
+  if (primary === null || state.request !== null || state.change !== null) return false;
+  const beyond = servers.filter(({ report, task }) => report === null && task?.state === 'running');
+  if (beyond.includes(primary)) return beyond.length > 1 && !isFencingQuorumReachable(view);
+  const { synchronous } = spec.replication;
+  if (synchronous?.durability !== 'required' || isCommitting(view)) return false;
+  const candidates = beyond.filter(({ name }) => state.contract?.peers.includes(name) === true);
+  const withinReach = servers.filter(({ report }) => report !== null);
+  return candidates.length > synchronous.number && withinReach.length <= synchronous.number;
 }

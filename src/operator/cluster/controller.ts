@@ -2,7 +2,7 @@
  * Runs the control loop for one cluster on the operator leader. All state that the next leader
  * needs is kept in the store.
  */
-import { isOutOfTouch, prefersPrimaryNode } from '../../core/overlay/resignation';
+import { isInSmallerPart, isOutOfTouch, prefersPrimaryNode } from '../../core/overlay/resignation';
 import { type LoginRotation } from '../../core/postgres/types';
 import { isPasswordUnverified } from '../../core/recovery/passwords';
 import { createActor, type Actor } from 'xstate';
@@ -259,6 +259,11 @@ export class ClusterController implements ClusterReconcileLoop {
   get isOutOfTouch(): boolean {
     const view = this.#memory.view();
     return view !== null && isOutOfTouch(view);
+  }
+
+  get isInSmallerPart(): boolean {
+    const view = this.#memory.view();
+    return view !== null && isInSmallerPart(view);
   }
 
   /** Whether the owner role's password differs from the password that pgswarm generated. */
