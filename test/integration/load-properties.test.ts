@@ -261,15 +261,36 @@ describe('a loaded database', function () {
       "'named'",
       'named ;',
       ':name',
+      ':"name" :user',
       '"dbname=named user=admin"',
+      'postgresql://admin@localhost:5432/named',
     ]) {
       const script = `\\set name named\ncreate database named;\n\\c ${argument}\ncreate table t as select 1;`;
-      expect(await loader.load(Buffer.from(script)), argument).to.match(/^named$|not supported/);
+      expect(await loader.load(Buffer.from(script)), argument).to.equal('named');
       expect(await sql('table t', 'named'), argument).to.equal('1');
     }
   });
 
-  for (const argument of ['- admin', 'shop admin', '"my shop" "an admin";', "'shop'"]) {
+  it('is not emptied by a \\connect whose database is unknown', async () => {
+    await loader.load(Buffer.from('create table t as select 1;'), { database: 'unknown' });
+    for (const isDatabaseChosen of [false, true]) {
+      for (const argument of [':unset', 'un:part', ':joined', '"host=localhost"']) {
+        const script = `\\set part known\n\\set joined un :part\ncreate database unknown;\n\\c ${argument}\ncreate table t as select 2;`;
+        const options = { database: 'unknown', isDatabaseChosen };
+        expect(await loader.load(Buffer.from(script), options), argument).to.include('supported');
+        expect(await sql('table t', 'unknown'), argument).to.equal('1');
+      }
+    }
+  });
+
+  for (const argument of [
+    '- admin',
+    'shop admin',
+    '"my shop" "an admin";',
+    "'shop'",
+    'shop - localhost 5432',
+    ':unset',
+  ]) {
     it(`has the chosen name and all rows after \\connect ${argument}`, async () => {
       const connect = `\\connect ${argument}\n`;
       const script = `${connect}create table t as select 1;\n${connect}insert into t values (2);`;

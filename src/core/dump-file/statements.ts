@@ -161,28 +161,61 @@ export function classifyLeadingStatement(text: string): 'setup' | 'cleanup' | 'c
 export interface ConnectCommand {
   /** Null for the current database. */
   readonly database: string | null;
-  readonly hasUser: boolean;
+  /** Whether the command also names a user, a host, a port or other connection options. */
+  readonly hasOptions: boolean;
+  /** Set if the database is a variable that the script has not set. `database` is then its reference. */
+  readonly isUnset?: true;
 }
 
-/** Excludes variables and escapes, which only psql could expand. */
-const ARGUMENT = String.raw`("(?:[^"]|"")+"|'[^'"\\]+'|[^ \t'":\\\x60]+?)`;
+/** Excludes escapes and concatenations, which only psql could expand. */
+const LITERAL = String.raw`"(?:[^"]|"")+"|'[^'"\\]+'|[^ \t'":\\\x60][^ \t'"\\\x60]*?`;
+const VARIABLE = String.raw`:(?:\w+|"\w+"|'\w+')`;
 const CONNECT = new RegExp(
-  String.raw`^\\c(?:onnect)?\s+(?:-reuse-previous=on\s+)?${ARGUMENT}(?:[ \t]+${ARGUMENT})??[ \t;]*$`,
+  String.raw`^\\c(?:onnect)?\s+(?:-reuse-previous=\w+\s+)?(${LITERAL}|${VARIABLE})((?:[ \t]+(?:${LITERAL}|${VARIABLE})){0,3}?)[ \t;]*$`,
 );
+const CONNECTION_OPTION = /[ \t]*(\w+)[ \t]*=[ \t]*(?:'((?:[^'\\]|\\.)*)'|([^ \t']+))[ \t]*/gy;
+const CONNECTION_URI = /^postgres(?:ql)?:\/\/[^/?]*\/([^/?%]+)(?:\?(?!.*dbname).*)?$/;
+const SET_VARIABLE = /^\\(?:un)?set\s+(\w+)(?:[ \t]+(?:'([^'\\]+)'|([^ \t'":\\`]+))$)?/;
 
-/** Returns null for any other command, and for a `\connect` with a host or other connection options. */
-export function parseConnectCommand(command: string): ConnectCommand | null {
-  const [, argument, user = '-'] = CONNECT.exec(command) ?? [];
-  if (argument === undefined) return null;
-  const hasUser = user !== '-';
-  if (argument === '-') return { database: null, hasUser };
-  const text = argument.startsWith('"')
-    ? unquoteIdentifier(argument)
-    : argument.replaceAll("'", '');
-  if (!/=|^postgres(ql)?:\/\//.test(text)) return { database: text, hasUser };
-  const [, quoted, plain] = /^dbname=(?:'((?:[^'\\]|\\.)*)'|([^ \t']+))$/.exec(text) ?? [];
+/** The value is null if the command unsets the variable, or if only psql could determine it. */
+export function parseSetCommand(command: string): readonly [string, string | null] | null {
+  const [, name, quoted, plain] = SET_VARIABLE.exec(command) ?? [];
+  return name === undefined ? null : [name, quoted ?? plain ?? null];
+}
+
+function parseConnectionString(text: string): ConnectCommand | null {
+  const named = CONNECTION_URI.exec(text)?.[1];
+  if (named !== undefined) return { database: named, hasOptions: true };
+  const options = [...text.matchAll(CONNECTION_OPTION)];
+  const [, , quoted, plain] = options.findLast(([, key]) => key === 'dbname') ?? [];
   const database = quoted?.replaceAll(/\\(.)/g, '$1') ?? plain;
-  return database === undefined ? null : { database, hasUser };
+  const isComplete = options.map(([whole]) => whole).join('') === text;
+  return database !== undefined && isComplete ? { database, hasOptions: options.length > 1 } : null;
+}
+
+/** Returns null for any other command, and for a `\connect` whose database cannot be determined. */
+export function parseConnectCommand(
+  command: string,
+  variables: ReadonlyMap<string, string | null> = new Map(),
+): ConnectCommand | null {
+  const [, argument, others = ''] = CONNECT.exec(command) ?? [];
+  if (argument === undefined) return null;
+  const hasOptions = /[^ \t-]/.test(others);
+  if (argument === '-') return { database: null, hasOptions };
+  const text = argument.startsWith(':')
+    ? variables.get(argument.replaceAll(/\W/g, ''))
+    : unquoteArgument(argument);
+  if (text === undefined) return { database: argument, hasOptions, isUnset: true };
+  if (text === null) return null;
+  const isConnectionString = /=|^postgres(ql)?:\/\//.test(text);
+  return isConnectionString ? parseConnectionString(text) : { database: text, hasOptions };
+}
+
+function unquoteArgument(argument: string): string | null {
+  if (argument.startsWith('"')) return unquoteIdentifier(argument);
+  if (argument.startsWith("'")) return argument.slice(1, -1);
+  // psql expands a variable in the middle of an unquoted argument too.
+  return /:\w/.test(argument) && !CONNECTION_URI.test(argument) ? null : argument;
 }
 
 /** Adapts a statement about a new role to a cluster in which the original grantor may be missing. */

@@ -19,6 +19,7 @@ import {
   classifyLeadingStatement,
   classifyStatement,
   parseConnectCommand,
+  parseSetCommand,
   removeOwnership,
   type ConnectCommand,
   type DumpStatement,
@@ -67,6 +68,10 @@ end $$;
 /** Outside quotes, a backslash starts another command, and a backtick runs a shell. */
 const hasNestedCommand = (command: string): boolean =>
   /[\\`]/.test(command.slice(1).replaceAll(/'(?:[^'\\]|\\.)*'|"[^"]*"/g, ''));
+const createUnsetVariableError = (): Error =>
+  createLoadError(
+    'it uses \\connect with a variable that has no value, which is supported only with --database and if the file names no other database',
+  );
 const decode = (bytes: string): string => Buffer.from(bytes, 'latin1').toString();
 
 /**
@@ -83,6 +88,9 @@ export class ScriptLoader {
   readonly #databases = new Map<string, string>();
   readonly #notes = new Set<string>();
   readonly #sorted = new Set<string>();
+  readonly #variables = new Map<string, string | null>();
+  /** The variable without a value that stands for the chosen database, if there is one. */
+  #placeholder: string | null = null;
   #current: string;
   /** The settings at the start of the current session, which a new session must repeat. */
   #setup = '';
@@ -148,13 +156,15 @@ export class ScriptLoader {
       throw createLoadError('it is truncated: the comment that ends the dump is missing');
     }
     if (!this.#hasStatement) throw createLoadError('it contains no SQL statement');
+    if (this.#placeholder !== null && this.#databases.size > 0) throw createUnsetVariableError();
     this.#hasReachedEnd = true;
   }
 
   async *#translateParts(parts: readonly ScriptPart[]): AsyncGenerator<Buffer | string> {
     let text = '';
     for (const part of parts) {
-      const connect = part.kind === 'command' ? parseConnectCommand(part.text) : null;
+      const connect =
+        part.kind === 'command' ? parseConnectCommand(part.text, this.#variables) : null;
       const isCron = part.kind === 'statement' && createsCronExtension(part.text);
       if (connect === null && !isCron) {
         const translated = this.#translatePart(part);
@@ -171,12 +181,16 @@ export class ScriptLoader {
     yield Buffer.from(text, 'latin1');
   }
 
-  async #connect({ database, hasUser }: ConnectCommand): Promise<void> {
-    if (database !== null) this.#current = await this.#findDatabase(decode(database));
+  async #connect({ database, hasOptions, isUnset }: ConnectCommand): Promise<void> {
+    if (isUnset === true) {
+      const isAmbiguous = (this.#placeholder ?? database) !== database;
+      if (isAmbiguous || this.#options.keepsNames !== false) throw createUnsetVariableError();
+      [this.#placeholder, this.#current] = [database, this.#options.initial];
+    } else if (database !== null) this.#current = await this.#findDatabase(decode(database));
     [this.#setup, this.#isInSetup] = ['', true];
-    if (hasUser) {
+    if (hasOptions) {
       this.#notes.add(
-        "The user in \\connect was ignored, so objects for which the file sets no owner belong to the database's owner.",
+        "Only the database in \\connect was used, so objects for which the file sets no owner belong to the database's owner.",
       );
     }
   }
@@ -229,6 +243,8 @@ export class ScriptLoader {
       );
     }
     if (HARMLESS_COMMAND.test(text)) {
+      const assignment = parseSetCommand(text);
+      if (assignment !== null) this.#variables.set(...assignment);
       const key = this.#restrictKey;
       return key === null ? text : `\\unrestrict ${key}\n${text}\n\\restrict ${key}`;
     }
