@@ -72,9 +72,12 @@ describe('the rows of a dump', function () {
     rmSync(root, { recursive: true });
   });
 
-  async function stream(tables: readonly string[]): Promise<string> {
+  async function stream(
+    tables: readonly string[],
+    schemas: readonly string[] = [],
+  ): Promise<string> {
     const frames = streamDump(
-      { database: 'postgres', format: 'plain', schemas: [], tables, preview: null },
+      { database: 'postgres', format: 'plain', schemas, tables, preview: null },
       { address: server.address, binDirectory },
     );
     const parts = { stdout: '', stderr: '' };
@@ -105,6 +108,7 @@ describe('the rows of a dump', function () {
   for (const [kind, dump] of Object.entries({
     'a backup': backUp,
     'a streamed database': async () => await stream([]),
+    'a streamed schema': async () => await stream([], ['public']),
     // pg_dump can fail to resolve an unqualified name while its table is being replaced.
     'a streamed table': async () => await stream(['public.item']),
   })) {
@@ -122,7 +126,7 @@ describe('the rows of a dump', function () {
       });
     }
 
-    // A partial dump could not select the table before it exists.
+    // A dump cannot select a table by its name before it exists.
     for (const migration of kind === 'a streamed table' ? [] : MIGRATIONS) {
       it(`are complete or refused in ${kind} if a new table gets: ${migration}`, async () => {
         await client.query('drop table if exists first; alter table item rename to first');

@@ -1,6 +1,7 @@
 /** Keeps pg_dump from silently omitting rows. See `core/backup/rewritten-tables.ts`. */
 import {
   buildLockSql,
+  decodeEscapes,
   findSelectedTables,
   listRewrittenTables,
   type TableFile,
@@ -24,14 +25,20 @@ export const TABLE_FILES_SQL = `
 select c.oid::text, relfilenode::text as file,
        encode(convert_to(format('%I.%I', nspname, relname), 'SQL_ASCII'), 'escape') as name ${FROM_TABLES}`;
 
+const toHexName = ({ name }: TableFile): string =>
+  Buffer.from(decodeEscapes(name), 'latin1').toString('hex');
+
 /**
  * Locks the tables that were created while the dump waited for its early locks. The query reads the
- * dump's snapshot, whereas the cast and the function read the current catalog.
+ * dump's snapshot, whereas the cast and the function read the current catalog. A partial dump skips
+ * the `known` tables, but could select any other.
  */
-const LOCK_NEW_TABLES_SQL = `
+const buildLockNewTablesSql = (known: readonly TableFile[]): string => `
 do $$ declare t record; begin
   for t in select c.oid, relfilenode, format('%I.%I', nspname, relname) as name ${FROM_TABLES}
     and c.oid not in (select relation from pg_locks where pid = pg_backend_pid() and locktype = 'relation')
+    and encode(convert_to(format('%I.%I', nspname, relname), 'SQL_ASCII'), 'escape') not in (
+      select encode(decode(name, 'hex'), 'escape') from unnest('{${known.map(toHexName).join()}}'::text[]) name)
     order by c.oid
   loop
     execute format('lock table %s in access share mode', t.name);
@@ -122,8 +129,9 @@ export async function dumpLocalDatabase(
     tables = await listTables();
     const locks =
       listSelectedOids === undefined
-        ? buildLockSql(tables) + LOCK_NEW_TABLES_SQL
-        : buildLockSql(findSelectedTables(tables, await listSelectedOids(), await listTables()));
+        ? buildLockSql(tables) + buildLockNewTablesSql([])
+        : buildLockSql(findSelectedTables(tables, await listSelectedOids(), await listTables())) +
+          buildLockNewTablesSql(tables);
     const sql = `set lock_timeout = ${lockTimeoutMs}; ${locks} set lock_timeout = 0`;
     await withEarlyLocks(address, sql, async ({ socketDirectory, hasLocked }) => {
       await attempt([`--host=${socketDirectory}`], hasLocked);

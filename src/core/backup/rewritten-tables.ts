@@ -39,12 +39,15 @@ export function findSelectedTables(
   });
 }
 
+/** Converts the escape format of `bytea` to a string of bytes. */
+export const decodeEscapes = (text: string): string =>
+  text.replaceAll(/\\(\\|\d{3})/g, (_, code: string) =>
+    code === '\\' ? code : String.fromCodePoint(Number.parseInt(code, 8)),
+  );
+
 /** Returns a string of bytes. The order is that of pg_dump, so that there are no additional deadlocks. */
 export const buildLockSql = (tables: readonly TableFile[]): string =>
   tables
     .toSorted((one, other) => Number(one.oid) - Number(other.oid))
-    .map(({ name }) => `lock table ${name} in access share mode;`)
-    .join('')
-    .replaceAll(/\\(\\|\d{3})/g, (_, code: string) =>
-      code === '\\' ? code : String.fromCodePoint(Number.parseInt(code, 8)),
-    );
+    .map(({ name }) => `lock table ${decodeEscapes(name)} in access share mode;`)
+    .join('');
