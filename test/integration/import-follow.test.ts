@@ -331,6 +331,23 @@ describe('a followed import', function () {
     );
   });
 
+  it('admits no client to a standby that lacks the cutover until its sequences are advanced', async () => {
+    await copyAndFollow();
+    await source.sql(`${WRITE}; ${WRITE}`, 'shop');
+    await eventually(async () => expect(await server.sql('table total')).to.equal('2'));
+    await server.becomeIsolatedStandby();
+    await server.leader.until(server.name, ({ isClosedToClients }) => isClosedToClients === true);
+    await eventually(async () =>
+      expect(await server.login('shop', SOURCE_PASSWORD)).to.include('rejects connection'),
+    );
+    server.leader.nextTerm();
+    server.withdrawOrder();
+    await eventually(async () =>
+      expect(await server.login('shop', SOURCE_PASSWORD)).to.equal('admitted'),
+    );
+    expect(await server.sql("select nextval('orders_id_seq')")).to.equal('3');
+  });
+
   // A user can force the promotion of a standby that lacks the cutover.
   for (const time of ['during', 'after']) {
     for (const cutover of ['no', 'an abandoned', 'a complete']) {

@@ -144,18 +144,27 @@ async function detachSubscriptions({ sessions, machine, followed }: TargetContex
   }
 }
 
-async function inSubscribedDatabases(
-  { sessions, machine, followed }: TargetContext,
-  work: (target: SqlSession, name: string) => Promise<void>,
-): Promise<void> {
+async function listSubscribedDatabases({
+  sessions,
+  machine,
+  followed,
+}: TargetContext): Promise<readonly FollowedDatabase[]> {
   const admin = await sessions.openTarget(machine, 'template1');
   const subscribed: FollowedDatabase[] = [];
   for (const each of followed.databases) {
     if ((await readSubscription(admin, each.name)) !== undefined) subscribed.push(each);
   }
   admin.close();
+  return subscribed;
+}
+
+async function inSubscribedDatabases(
+  context: TargetContext,
+  work: (target: SqlSession, name: string) => Promise<void>,
+): Promise<void> {
+  const { sessions, machine } = context;
   // Clients are waiting, so several databases are handled at once.
-  await forEachConcurrently(subscribed, async ({ database, name }) => {
+  await forEachConcurrently(await listSubscribedDatabases(context), async ({ database, name }) => {
     const target = await sessions.openTarget(machine, database);
     await work(target, name);
     target.close();
@@ -171,6 +180,20 @@ export async function removeSubscriptions(context: TargetContext): Promise<void>
     await revertReplicaIdentities(target, name);
     await target.query(`drop schema if exists ${name} cascade; drop subscription ${name}`);
   });
+}
+
+/** Whether the data has a subscription of its import. This also works on a standby. */
+export async function hasLeftoverImport(
+  directory: string,
+  machine: TargetContext['machine'],
+  signal: AbortSignal,
+): Promise<boolean> {
+  const { followed } = await readImportManifest(directory);
+  if (followed === undefined) return false;
+  return await SessionFactory.use(
+    signal,
+    async (sessions) => (await listSubscribedDatabases({ sessions, machine, followed })).length > 0,
+  );
 }
 
 /** A standby that missed the end of an import can still be promoted, and then receives no order. */

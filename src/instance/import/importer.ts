@@ -34,11 +34,11 @@ import {
   hasImportObjects,
   openControlSession,
   removeSubscriptions,
-  removeLeftoverImport,
   type ImportProgress,
   type TargetContext,
 } from './following';
 import { forceCutover } from './forced-cutover';
+import { LeftoverImportGuard } from './leftover-guard';
 import { readImportManifest } from './manifest';
 import { SchemaMonitor } from './schema-monitor';
 import {
@@ -96,6 +96,7 @@ async function waitUntil(
 export class Importer implements InstanceComponent {
   readonly #options: ImporterOptions;
   readonly #worker: SupervisedWorker;
+  readonly #leftover: LeftoverImportGuard;
   readonly #schema = new SchemaMonitor();
   #order: ImportOrder | null = null;
   #report: ImportReport | null = null;
@@ -113,16 +114,16 @@ export class Importer implements InstanceComponent {
   #finalCheck: 'closed' | 'reopened' | null = null;
   /** Whether the data shows the cutover, so that no later primary can revert it. */
   #isCutOver = false;
-  /** Null unless this is an open primary without an order. */
-  #leftoverCheck: { isDue: boolean } | null = null;
 
   constructor(options: ImporterOptions) {
     this.#options = options;
+    const directory = dataDirectory(options.environment.dataVolume);
+    this.#leftover = new LeftoverImportGuard(directory, options.machine);
     this.#worker = options.supervisor.start({
       name: 'import',
       intervalMs: CHECK_INTERVAL_MS,
       maxBackoffMs: CHECK_INTERVAL_MS,
-      isEnabled: () => this.#order !== null || this.#leftoverCheck?.isDue === true,
+      isEnabled: () => this.#order !== null || this.#leftover.isDue,
       run: async (run) => await this.#run(run),
     });
   }
@@ -143,20 +144,16 @@ export class Importer implements InstanceComponent {
   restrict(assignment: Assignment): Assignment {
     return assignment.import?.kind === 'finish' && !this.#isCutOver
       ? { ...assignment, settings: closeForImport(assignment.settings) }
-      : assignment;
+      : this.#leftover.restrict(assignment);
   }
 
-  follow({ assignment, postgres }: AssignmentUpdate): void {
+  follow(update: AssignmentUpdate): void {
+    const { assignment, postgres } = update;
     this.#responses += 1;
     this.#isSynchronous = assignment.isImportSynchronous === true;
     const isPrimary = assignment.task.kind === 'primary' && postgres.state === 'primary';
     const order = isPrimary ? (assignment.import ?? null) : null;
-    if (!isPrimary || order !== null || assignment.settings.isClosed === true) {
-      this.#leftoverCheck = null;
-    } else if (this.#leftoverCheck === null) {
-      this.#leftoverCheck = { isDue: true };
-      this.#worker.wake();
-    }
+    if (this.#leftover.follow(update)) this.#worker.wake();
     // A slow status query must not interrupt a long verification.
     if (
       isSameOrder(this.#order, order) ||
@@ -232,12 +229,8 @@ export class Importer implements InstanceComponent {
   }
 
   async #run({ signal, progress }: WorkerRunContext): Promise<void> {
-    const [order, check] = [this.#order, this.#leftoverCheck];
-    if (check?.isDue === true) {
-      const { environment, machine } = this.#options;
-      await removeLeftoverImport(dataDirectory(environment.dataVolume), machine, signal);
-      check.isDue = false;
-    }
+    const order = this.#order;
+    await this.#leftover.run(signal);
     if (order === null) return;
     if (order.kind === 'cutover' && order.id === this.#attemptedCutover) {
       const isReported = this.#report?.state === 'failed';

@@ -91,6 +91,19 @@ export class ImportingServer {
     return report.import!;
   }
 
+  /** Restarts the server as a standby that cannot reach its primary, after the import has ended. */
+  async becomeIsolatedStandby(): Promise<void> {
+    const { leader, name, instance } = this;
+    const systemIdentifier = await this.sql('select system_identifier from pg_control_system()');
+    leader.assign(name, { kind: 'stop', because: 'test' });
+    await leader.until(name, ({ postgres }) => postgres.state === 'stopped');
+    writeFileSync(join(instance.volume, 'pgdata/standby.signal'), '');
+    const upstream = { server: 'lost', host: '127.0.0.1', port: 1, slot: 'lost', systemIdentifier };
+    const task = { kind: 'standby', upstream, slots: [], sync: null, restartFor: null } as const;
+    leader.assign(name, task, { settings: this.settings });
+    await leader.until(name, ({ postgres }) => postgres.state === 'standby');
+  }
+
   /** Assigns what a primary receives after the import has ended. */
   withdrawOrder(): void {
     this.leader.assign(this.name, PRIMARY, { settings: this.settings });
