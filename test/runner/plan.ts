@@ -59,6 +59,9 @@ const SINCE_17 = words('incremental logical-slots restore-summaries');
 const SKIPPED_ON_15 =
   /are complete in an incremental backup|is rewound at once if it is not permitted/;
 
+/** Only this test of `import-follow` needs PostgreSQL 18. */
+const SINCE_18 = /violate a NOT VALID not-null constraint/;
+
 /** The other tests in this long file interrupt the instance manager, regardless of the version. */
 const REWIND_TESTS = 'is rewound|without a rewind|last common checkpoint|past the fork';
 
@@ -95,7 +98,10 @@ function otherVersions(): Jobs {
     ...integration([name], 18),
     ...integration([name], 19),
   ]);
-  return jobs.map((job) => (job.name.endsWith('/rejoin') ? onlyMatching(job, REWIND_TESTS) : job));
+  return [
+    ...jobs.map((job) => (job.name.endsWith('/rejoin') ? onlyMatching(job, REWIND_TESTS) : job)),
+    ...integration(['import-follow'], 18).map((job) => onlyMatching(job, SINCE_18.source)),
+  ];
 }
 
 const e2e = (names: string): readonly Job[] =>
@@ -179,6 +185,8 @@ function everything(): readonly Part[] {
   const others = filesIn('integration').filter(
     (name) => ![...SLOWEST, ...SWARM_ADAPTERS, 'watchdog'].includes(name),
   );
+  const withSkips = (job: Job): Job =>
+    job.name === 'integration/import-follow' ? { ...job, expectedSkips: SINCE_18 } : job;
   return [
     checks(),
     {
@@ -187,7 +195,9 @@ function everything(): readonly Part[] {
     },
     {
       name: 'integration',
-      queues: [{ jobs: integration([...SLOWEST, ...others]), width: INTEGRATION_WIDTH }],
+      queues: [
+        { jobs: integration([...SLOWEST, ...others]).map(withSkips), width: INTEGRATION_WIDTH },
+      ],
     },
     watchdog(),
     // The simulation has the lowest priority, and would exceed its time limit beside a long part.
