@@ -2,8 +2,8 @@
  * Submits user requests. A request is written to the state record by compare-and-set, so that it
  * survives operator restarts. The operator leader is then notified.
  */
-import { OperatingError } from '../core/errors';
-import { type Store } from '../core/ports';
+import { isDeepStrictEqual } from 'node:util';
+import { hasErrorCode, OperatingError } from '../core/errors';
 import { type ClusterState } from '../core/state';
 import { appendClusterEvent } from '../core/transitions/roles';
 import { readSpec, readState } from './cluster';
@@ -33,16 +33,15 @@ export interface SubmitRequestResult {
   readonly after: ClusterState;
 }
 
-/**
- * Maximum number of write attempts. Conflicts with the operator leader's writes are expected, but
- * rarely occur this many times in a row.
- */
 /** Every conflict means that another writer has succeeded, so this many can run at once. */
 const MAX_ATTEMPTS = 30;
+/** A manager that fails or returns causes an election, during which Swarm rejects all requests. */
+const ELECTION_WAIT_MS = 40_000;
+const ELECTION_POLL_MS = 1000;
 
 /**
  * Submits a request. The `grant` callback can reject the request by throwing. After a write
- * conflict, the callback is invoked again with the latest state.
+ * conflict or a Swarm election, the callback is invoked again with the latest state.
  */
 export async function submitRequest(
   ports: CliPorts,
@@ -50,8 +49,9 @@ export async function submitRequest(
   request: UserRequest,
 ): Promise<SubmitRequestResult> {
   const { store } = ports.connect();
-  const isDeleted = (await readSpec(store, cluster)).value.deletion !== null;
-  const granted = await retryOnConflict(async () => {
+  const attempts: SubmitRequestResult[] = [];
+  const granted = await retryUpdate(ports, async () => {
+    const isDeleted = (await readSpec(store, cluster)).value.deletion !== null;
     const record = await readState(store, cluster);
     if (record === null) {
       throw createCommandError(
@@ -60,6 +60,9 @@ export async function submitRequest(
       );
     }
     const before = record.value;
+    // A write can take effect although it fails, and must not be repeated then.
+    const stored = attempts.find((each) => hasEventOf(before, each));
+    if (stored !== undefined) return stored;
     const { verb: rule, message, operation } = request;
     if (operation !== undefined) assertNoConflict(before, operation, isDeleted);
     const changed = request.grant(before);
@@ -67,12 +70,16 @@ export async function submitRequest(
     const at = ports.now().toISOString();
     const advanced = advanceTermHistory(before, changed, at);
     const after = message === null ? advanced : appendClusterEvent(advanced, { at, rule, message });
+    if (message !== null) attempts.push({ before, after });
     await store.update(record, after);
     return { before, after };
   });
-  await wakeLeader(store, cluster);
+  await wakeLeader(ports, cluster);
   return granted;
 }
+
+const hasEventOf = ({ events }: ClusterState, { after }: SubmitRequestResult): boolean =>
+  events.some((event) => isDeepStrictEqual(event, after.events.at(-1)));
 
 /** Throws if the table of conflicts refuses the request. */
 export function assertNoConflict(
@@ -91,24 +98,32 @@ export function assertHasPrimary({ cluster, primary }: ClusterState): void {
 }
 
 /** Rewrites the spec unchanged, which makes the operator leader reload the cluster's records. */
-const wakeLeader = (store: Store, cluster: string): Promise<void> =>
-  retryOnConflict(async () => {
+const wakeLeader = (ports: CliPorts, cluster: string): Promise<void> =>
+  retryUpdate(ports, async () => {
+    const { store } = ports.connect();
     const spec = await readSpec(store, cluster);
     await store.update(spec, spec.value);
   });
 
-/** Retries a read-modify-write operation after compare-and-set conflicts. */
-async function retryOnConflict<T>(write: () => Promise<T>): Promise<T> {
-  for (let attempt = 1; ; attempt += 1) {
+/** Retries a read-modify-write operation after compare-and-set conflicts and during an election. */
+async function retryUpdate<T>({ clock }: CliPorts, write: () => Promise<T>): Promise<T> {
+  const deadlineMs = clock.monotonicMs() + ELECTION_WAIT_MS;
+  for (let conflicts = 0; conflicts < MAX_ATTEMPTS;) {
     try {
       return await write();
     } catch (error) {
-      if (!(error instanceof OperatingError) || error.kind !== 'stale') throw error;
-      if (attempt < MAX_ATTEMPTS) continue;
-      throw createCommandError(
-        'Stale',
-        'Could not update the cluster state because of concurrent changes. Try again.',
-      );
+      if (error instanceof OperatingError && error.kind === 'stale') {
+        conflicts += 1;
+        continue;
+      }
+      const mayWait =
+        hasErrorCode(error, 'SwarmWithoutLeader', 'DockerTimeout') &&
+        clock.monotonicMs() < deadlineMs;
+      if (!mayWait || !(await clock.pause(ELECTION_POLL_MS))) throw error;
     }
   }
+  throw createCommandError(
+    'Stale',
+    'Could not update the cluster state because of concurrent changes. Try again.',
+  );
 }
