@@ -383,6 +383,8 @@ export const MUTANTS: readonly Mutant[] = [
           ...initialSyncState(wanted),
           guaranteed: wanted,
         }),
+        // This check would try to withdraw the premature guarantee without end.
+        isSyncOverridden: () => false,
       });
     },
   },
