@@ -8,6 +8,7 @@ import { NO_CLUSTER_LABEL_VALUE, specRecordName } from '../core/names';
 import { type Spec, type SpecRecord } from '../core/spec/spec';
 import { listExistingClusters, withDataVersion } from '../operator/accept-spec';
 import { validateClusterFile, printFindings } from './documents';
+import { retryDuringElection } from './election';
 import { wrapText, type TextStyler } from './text/output';
 import { type CliPorts } from './ports';
 import { listSpecChanges, type SpecChange } from './text/spec-changes';
@@ -38,19 +39,22 @@ export async function buildSpecProposal(
 ): Promise<SpecProposal | null> {
   const access = ports.connect();
   const { store } = access;
-  const [others, swarm] = await Promise.all([
-    listExistingClusters(store),
-    access.observe(NO_CLUSTER_LABEL_VALUE),
-  ]);
+  const [others, swarm] = await retryDuringElection(ports, () =>
+    Promise.all([listExistingClusters(store), access.observe(NO_CLUSTER_LABEL_VALUE)]),
+  );
   const checked = validateClusterFile(file, others, swarm);
   printFindings(ports.output, checked);
   const { spec, document, findings } = checked;
   if (spec === null || hasErrors(findings)) return null;
-  const present = await store.read<SpecRecord>(specRecordName(spec.cluster));
+  const present = await retryDuringElection(ports, () =>
+    store.read<SpecRecord>(specRecordName(spec.cluster)),
+  );
   const { nodes } = swarm;
   if (present === null) return { ...compare(null, buildSpecRecord(spec, document, ports)), nodes };
   const record = present.value;
-  const proposed = await withDataVersion(store, buildSpecRecord(spec, document, ports), record);
+  const proposed = await retryDuringElection(ports, () =>
+    withDataVersion(store, buildSpecRecord(spec, document, ports), record),
+  );
   const proposal = { ...compare(record, proposed), nodes };
   const consequences = [...staleFileWarnings(file, record), ...proposal.consequences];
   return proposal.outcome === 'changed' ? { ...proposal, consequences } : proposal;

@@ -3,10 +3,11 @@
  * survives operator restarts. The operator leader is then notified.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { hasErrorCode, OperatingError } from '../core/errors';
+import { OperatingError } from '../core/errors';
 import { type ClusterState } from '../core/state';
 import { appendClusterEvent } from '../core/transitions/roles';
 import { readSpec, readState } from './cluster';
+import { retryDuringElection } from './election';
 import { createCommandError } from './exit';
 import { type CliPorts } from './ports';
 import { describeRefusal, findRefusal, type OperationRequest } from '../core/operations/conflicts';
@@ -35,9 +36,6 @@ export interface SubmitRequestResult {
 
 /** Every conflict means that another writer has succeeded, so this many can run at once. */
 const MAX_ATTEMPTS = 30;
-/** A manager that fails or returns causes an election, during which Swarm rejects all requests. */
-const ELECTION_WAIT_MS = 40_000;
-const ELECTION_POLL_MS = 1000;
 
 /**
  * Submits a request. The `grant` callback can reject the request by throwing. After a write
@@ -106,20 +104,12 @@ const wakeLeader = (ports: CliPorts, cluster: string): Promise<void> =>
   });
 
 /** Retries a read-modify-write operation after compare-and-set conflicts and during an election. */
-async function retryUpdate<T>({ clock }: CliPorts, write: () => Promise<T>): Promise<T> {
-  const deadlineMs = clock.monotonicMs() + ELECTION_WAIT_MS;
-  for (let conflicts = 0; conflicts < MAX_ATTEMPTS;) {
+async function retryUpdate<T>(ports: CliPorts, write: () => Promise<T>): Promise<T> {
+  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
     try {
-      return await write();
+      return await retryDuringElection(ports, write);
     } catch (error) {
-      if (error instanceof OperatingError && error.kind === 'stale') {
-        conflicts += 1;
-        continue;
-      }
-      const mayWait =
-        hasErrorCode(error, 'SwarmWithoutLeader', 'DockerTimeout') &&
-        clock.monotonicMs() < deadlineMs;
-      if (!mayWait || !(await clock.pause(ELECTION_POLL_MS))) throw error;
+      if (!(error instanceof OperatingError) || error.kind !== 'stale') throw error;
     }
   }
   throw createCommandError(

@@ -12,6 +12,7 @@ import {
 } from '../../core/spec/expectations';
 import { hasErrors } from '../../core/spec/findings';
 import { validateClusterFile, printFindings } from '../documents';
+import { retryDuringElection } from '../election';
 import { EXIT_SUCCESS, EXIT_FAILURE, createCommandError, type ExitCode } from '../exit';
 import { formatReliabilityEstimates, formatQuorumWarning } from '../text/expectations-text';
 import { type CliPorts } from '../ports';
@@ -138,8 +139,8 @@ async function apply(
   const { ifGeneration } = options;
   const expected = ifGeneration === undefined ? {} : { replaces: ifGeneration };
   assertExpectedGeneration({ spec: proposal.record.spec, ...expected }, proposal.before ?? 0);
-  await assertProposalApplicable(ports, proposal);
-  const estimates = await estimate(ports, proposal);
+  await retryDuringElection(ports, () => assertProposalApplicable(ports, proposal));
+  const estimates = await retryDuringElection(ports, () => estimate(ports, proposal));
   if (options.dryRun === true) {
     await printResult(ports, proposal, estimates, {
       outcome: proposal.outcome,
@@ -151,10 +152,11 @@ async function apply(
   const { spec, document, source, appliedAt } = proposal.record;
   const { outcome } = proposal;
   const offer = { spec, document, source, digest: null, now: appliedAt, ...expected };
-  const acceptance =
+  const acceptance = await retryDuringElection(ports, () =>
     outcome === 'created'
-      ? await storeNewClusterSpec(ports, offer)
-      : await acceptSpec(ports.connect().store, offer);
+      ? storeNewClusterSpec(ports, offer)
+      : acceptSpec(ports.connect().store, offer),
+  );
   await printResult(ports, proposal, estimates, acceptance);
   const hasNewSettings = proposal.changes.some(({ path }) =>
     /^spec\.(?:postgres|roles|databases)\./u.test(path),
@@ -172,7 +174,7 @@ async function waitIfRequested(
     ports.output.note(`Check progress with: pgswarm status ${applied.cluster}`);
     return EXIT_SUCCESS;
   }
-  if ((await ports.connect().operatorImage()) === null) {
+  if ((await retryDuringElection(ports, () => ports.connect().operatorImage())) === null) {
     const sentence = `The spec for ${applied.cluster} was saved, but the cluster cannot be created because pgswarm is not installed in this Swarm. Run: pgswarm install`;
     throw createCommandError('NotInstalled', sentence);
   }

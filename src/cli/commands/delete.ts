@@ -15,6 +15,7 @@ import { type Store, type StoredRecord } from '../../core/ports';
 import { listClusterNames, loadCluster, readSpec, type LoadedCluster } from '../cluster';
 import { type ClusterView, type ServerView } from '../../core/situation';
 import { requireConfirmation } from '../confirm';
+import { retryDuringElection } from '../election';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts } from '../ports';
@@ -39,11 +40,13 @@ export async function run(
   options: DeleteOptions,
 ): Promise<ExitCode> {
   const { store } = ports.connect();
-  const loaded = await loadCluster(ports, cluster);
+  const loaded = await retryDuringElection(ports, () => loadCluster(ports, cluster));
   assertNoConflict(loaded.view.state, { kind: 'deletion' });
   warnAboutImport(ports, loaded);
   const removeVolumes = options.volumes === true;
-  if (removeVolumes) await assertArchivesNotMounted(store, loaded);
+  if (removeVolumes) {
+    await retryDuringElection(ports, () => assertArchivesNotMounted(store, loaded));
+  }
   const access = ports.connect();
   const network = applicationNetworkName(cluster);
   if (options.yes !== true) {
@@ -61,7 +64,7 @@ export async function run(
   await waitForDeletion(ports, cluster);
   ports.output.print(`Cluster ${cluster} deleted.`);
   ports.output.print(formatVolumeSummary(loaded, removeVolumes));
-  const users = await access.attachedTo(network);
+  const users = await retryDuringElection(ports, () => access.attachedTo(network));
   if (users !== null) {
     const who = users.length === 0 ? 'containers' : users.join(', ');
     ports.output.print(
@@ -142,14 +145,16 @@ async function waitForDeletion(ports: CliPorts, cluster: string): Promise<void> 
   const startedMs = ports.clock.monotonicMs();
   const show = createProgressPrinter(ports);
   for (;;) {
-    const record = await store.read<SpecRecord>(specRecordName(cluster));
+    const record = await retryDuringElection(ports, () =>
+      store.read<SpecRecord>(specRecordName(cluster)),
+    );
     if (record === null) return;
     const { deletion, source } = record.value;
     if (deletion === null) {
       const text = `Cluster ${cluster} was deleted but then recreated by ${describeSpecSource(source)}. Remove the cluster file from that source, then delete the cluster again.`;
       throw createCommandError('MadeAgain', text);
     }
-    const sentence = await nextStep(ports, cluster);
+    const sentence = await retryDuringElection(ports, () => nextStep(ports, cluster));
     if (sentence !== null) show(sentence);
     if (ports.clock.monotonicMs() - startedMs > WAIT_SECONDS * 1000) {
       const text = `Timed out after ${WAIT_SECONDS} s waiting for ${cluster} to be deleted: ${sentence ?? ''}. Deletion continues in the background.`;
