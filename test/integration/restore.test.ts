@@ -73,6 +73,10 @@ class Original {
     ]);
   }
 
+  get version(): number {
+    return Number(readFileSync(join(this.data, 'PG_VERSION'), 'utf8'));
+  }
+
   directory(name: string): string {
     const path = join(this.root, name);
     mkdirSync(path);
@@ -108,8 +112,7 @@ class Original {
 
   async live(): Promise<Story> {
     // PostgreSQL's default limit is ten replication origins.
-    const version = Number(readFileSync(join(this.data, 'PG_VERSION'), 'utf8'));
-    this.configure([`${replicationOriginLimit(version).name} = 11`]);
+    this.configure([`${replicationOriginLimit(this.version).name} = 11`]);
     this.start();
     this.sql("select pg_replication_origin_create('o' || n) from generate_series(1, 11) n");
     this.sql("select pg_replication_origin_advance(roname, '0/1') from pg_replication_origin");
@@ -617,9 +620,11 @@ describe('recovery on a temporary server', () => {
     it('checks every table, runs the query and cleans up', async () => {
       const report = await restorer.drill(copy, order());
       expect(report.problem).to.equal(null);
+      // Before PostgreSQL 17, pg_check_visible can report correct bits as wrong.
+      const visibility = { name: 'visibility map check (pg_visibility)', passed: true };
       expect(report.checks.map(({ name, passed }) => ({ name, passed }))).to.deep.equal([
         { name: 'table and index integrity check (pg_amcheck)', passed: true },
-        { name: 'visibility map check (pg_visibility)', passed: true },
+        ...(original.version >= 17 ? [visibility] : []),
         { name: 'databases', passed: true },
       ]);
       expect(report.restoredTo?.timeline).to.equal(2);
