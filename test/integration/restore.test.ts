@@ -617,16 +617,19 @@ describe('recovery on a temporary server', () => {
       ],
     });
 
+    /** Before PostgreSQL 17, pg_check_visible can report correct bits as wrong. */
+    const checkNames = (): readonly string[] => [
+      'table and index integrity check (pg_amcheck)',
+      ...(original.version >= 17 ? ['visibility map check (pg_visibility)'] : []),
+      'databases',
+    ];
+
     it('checks every table, runs the query and cleans up', async () => {
       const report = await restorer.drill(copy, order());
       expect(report.problem).to.equal(null);
-      // Before PostgreSQL 17, pg_check_visible can report correct bits as wrong.
-      const visibility = { name: 'visibility map check (pg_visibility)', passed: true };
-      expect(report.checks.map(({ name, passed }) => ({ name, passed }))).to.deep.equal([
-        { name: 'table and index integrity check (pg_amcheck)', passed: true },
-        ...(original.version >= 17 ? [visibility] : []),
-        { name: 'databases', passed: true },
-      ]);
+      expect(report.checks.map(({ name, passed }) => ({ name, passed }))).to.deep.equal(
+        checkNames().map((name) => ({ name, passed: true })),
+      );
       expect(report.restoredTo?.timeline).to.equal(2);
       expect(report.bytes).to.be.above(10_000_000);
       const { unpackMs, recoverMs, checkMs } = report.durations;
@@ -660,7 +663,7 @@ describe('recovery on a temporary server', () => {
       );
       const report = await restorer.drill(copy, order({ archive }));
       expect(report.problem?.reason).to.equal('WalMissing');
-      expect(report.checks).to.have.length(3);
+      expect(report.checks.map(({ name }) => name)).to.deep.equal(checkNames());
       expectNothingLeft();
     });
 
