@@ -93,6 +93,12 @@ const HUNTS: readonly FixedLife[] = [
     'full.1 commit.1 promote-by-hand.1 commit.2 verify.1',
   ),
   found(
+    'stray-timeline-after-failover',
+    'the declared primary is promoted by hand after a failover',
+    '2,18,preferred,none,none',
+    'full.1 commit.1 failover.2599 promote-by-hand.1 commit.2 verify.1',
+  ),
+  found(
     'fast-clock',
     "the operator's clock is ahead",
     SINGLE,

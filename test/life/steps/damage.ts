@@ -72,7 +72,7 @@ async function promoteByHand(life: Life, random: Random): Promise<void> {
   const server = random.pick(life.standbys);
   const windows = (status: ClusterStatus) =>
     status.servers.map(({ archive }) => archive?.recoveryWindow?.timeline);
-  const { primary } = life;
+  const { primary, declaredPrimary } = life.place.status()!;
   await life.until('the standby to stream', ({ servers }) =>
     servers.some(({ name, streaming }) => name === server && streaming),
   );
@@ -99,7 +99,8 @@ async function promoteByHand(life: Life, random: Random): Promise<void> {
     "the archives to offer the primary's timeline",
     (status) =>
       status.phase === 'Ready' &&
-      status.primary === primary &&
+      // The operator switches back only to the declared primary.
+      (status.primary === primary || primary !== declaredPrimary) &&
       status.servers.every(({ name, streaming }) => streaming || name === status.primary) &&
       windows(status).every((each) => each === status.timeline),
   );
