@@ -1,4 +1,4 @@
-/** Lets each call of `apply` and `delete` to the store meet an election in the Swarm. */
+/** Lets each call of `apply`, `plan` and `delete` to the store meet an election in the Swarm. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -92,6 +92,37 @@ describe('an election in the Swarm', () => {
   it('does not keep apply from changing a cluster exactly once', async () => {
     const records = await failEachCall((swarm) => run(swarm, 'apply', first), 'apply', second);
     expect(versionsOf(records)).to.deep.equal(['2: 5402']);
+  });
+
+  it('does not make apply mistake its own write for a change of the generation', async () => {
+    const argv = ['apply', second, '--if-generation', '1'];
+    const records = await failEachCall((swarm) => run(swarm, 'apply', first), ...argv);
+    expect(versionsOf(records)).to.deep.equal(['2: 5402']);
+  });
+
+  it('does not make apply overwrite a later change', async () => {
+    const swarm = await world(null);
+    const { store } = swarm;
+    await run(swarm, 'apply', first);
+    const update = store.update.bind(store);
+    store.update = async (record, value) => {
+      store.update = update;
+      await update(record, value);
+      await run(swarm, 'apply', first);
+      throw ELECTION;
+    };
+    const output = recordingOutput();
+    expect(await runCli(['apply', second], portsOf(swarm, output))).to.equal(1);
+    expect(output.text())
+      .to.include('electing a leader')
+      .and.to.match(/generation\s+is\s+3/);
+    const stored = await store.read<SpecRecord>(specRecordName('shop'));
+    expect(versionsOf([stored?.value])).to.deep.equal(['3: 5401']);
+  });
+
+  it('does not keep plan from succeeding', async () => {
+    const records = await failEachCall((swarm) => run(swarm, 'apply', first), 'plan', '-f', second);
+    expect(versionsOf(records)).to.deep.equal(['1: 5401']);
   });
 
   it('does not keep delete from waiting for the deletion', async () => {

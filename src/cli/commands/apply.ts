@@ -1,11 +1,7 @@
 /** `pgswarm apply`: writes specs to the store and optionally waits until they take effect. */
 import { readFileFingerprint } from '../../adapters/files/fingerprint';
 import { OperatingError } from '../../core/errors';
-import {
-  acceptSpec,
-  assertExpectedGeneration,
-  type AcceptSpecResult,
-} from '../../operator/accept-spec';
+import { assertExpectedGeneration, type AcceptSpecResult } from '../../operator/accept-spec';
 import {
   computeReliabilityEstimates,
   type ReliabilityEstimates,
@@ -24,7 +20,7 @@ import {
   type SpecProposal,
 } from '../proposal';
 import { waitUntilReady } from '../wait';
-import { storeNewClusterSpec } from '../subnet-claim';
+import { storeProposal } from '../store-proposal';
 import {
   lacksManagerFaultTolerance,
   layoutAfterApply,
@@ -149,19 +145,16 @@ async function apply(
     ports.output.print('Dry run: no changes were made.');
     return 'dry run';
   }
-  const { spec, document, source, appliedAt } = proposal.record;
-  const { outcome } = proposal;
-  const offer = { spec, document, source, digest: null, now: appliedAt, ...expected };
-  const acceptance = await retryDuringElection(ports, () =>
-    outcome === 'created'
-      ? storeNewClusterSpec(ports, offer)
-      : acceptSpec(ports.connect().store, offer),
-  );
+  const acceptance = await storeProposal(ports, proposal, expected);
   await printResult(ports, proposal, estimates, acceptance);
   const hasNewSettings = proposal.changes.some(({ path }) =>
     /^spec\.(?:postgres|roles|databases)\./u.test(path),
   );
-  return { cluster: spec.cluster, generation: acceptance.generation, hasNewSettings };
+  return {
+    cluster: proposal.record.spec.cluster,
+    generation: acceptance.generation,
+    hasNewSettings,
+  };
 }
 
 /** If `--wait` was specified, waits until the cluster is ready. */

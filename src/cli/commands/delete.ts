@@ -50,7 +50,7 @@ export async function run(
   const access = ports.connect();
   const network = applicationNetworkName(cluster);
   if (options.yes !== true) {
-    const users = (await access.attachedTo(network)) ?? [];
+    const users = (await retryDuringElection(ports, () => access.attachedTo(network))) ?? [];
     const usageWarning =
       users.length === 0 ? '' : ` The following applications use the cluster: ${users.join(', ')}.`;
     await requireConfirmation(ports, {

@@ -28,6 +28,7 @@ import {
 import { layoutAfterApply } from '../../core/what-if/quorum-loss';
 import { forecastDeletions } from '../../core/retention/forecast';
 import { describeRoleChangeRisk } from '../../core/swarm/other-services';
+import { retryDuringElection } from '../election';
 import { warnOfOtherServices } from '../other-services';
 
 export interface PlanOptions {
@@ -79,8 +80,8 @@ async function planFile(ports: CliPorts, file: string): Promise<FilePlan | null>
   if (proposal.record.deletion !== null) {
     throw deletionInProgressError(proposal.record.spec.cluster);
   }
-  await assertProposalApplicable(ports, proposal);
-  const known = await loadClusterWithSpec(ports, proposal.record);
+  await retryDuringElection(ports, () => assertProposalApplicable(ports, proposal));
+  const known = await retryDuringElection(ports, () => loadClusterWithSpec(ports, proposal.record));
   const before = (proposal.present ?? proposal.record.spec).postgres.parameters;
   const plan = planReconciliation(simulateParameterChange(known.situation, before));
   const expected = computeReliabilityEstimates(
