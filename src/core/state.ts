@@ -503,8 +503,10 @@ export interface AbortedSwitchover {
   readonly at: string;
   /** The number of aborted attempts for this generation. */
   readonly attempts: number;
-  /** Set if the primary was stopped for the attempt. Such an attempt is not retried automatically. */
+  /** Set if the primary was stopped for the attempt. */
   readonly hasCausedDowntime?: true;
+  /** Set if a server or connection failed after that, rather than being too slow. */
+  readonly isDueToFailure?: true;
   /** When the primary was told to stop, if it was. */
   readonly stoppedAt?: string;
   /** The time from `stoppedAt` until the primary acknowledged commits again, once it has. */

@@ -1,5 +1,6 @@
 /** The kinds of random scenario. A family and a seed determine a run. */
 import { runEditSeed } from './edits/run';
+import { runInterruptionSeed } from './interruptions';
 import { listAdministrationFaults } from './lasting/administration';
 import { runPartitionSeed } from './lasting/partitions';
 import { runLastingSeed } from './lasting/run';
@@ -11,6 +12,7 @@ type Run = (seed: number, options: Pick<RunOptions, 'servers' | 'trace'>) => Pro
 export const FAMILIES = {
   faults: (seed, options) => runSeed(seed, { ...options, storage: 'some', managers: 'some' }),
   edits: (seed, { trace }) => runEditSeed(seed, trace),
+  interruptions: runInterruptionSeed,
   lasting: runLastingSeed,
   partitions: runPartitionSeed,
   requests: (seed, { trace }) => runRequestSeed(seed, trace),

@@ -94,7 +94,7 @@ const HUNT_SEEDS = 5;
 /** Runs a few seeds of each family for one life of the hunt, and returns the number of violations. */
 export async function huntInSimulation(life: number): Promise<number> {
   let count = 0;
-  for (const family of ['faults', 'edits', 'lasting', 'partitions'] as const) {
+  for (const family of ['faults', 'edits', 'interruptions', 'lasting', 'partitions'] as const) {
     const flag = family === 'faults' ? '' : ` --${family}`;
     const onViolation = ({ seed, invariant, what }: Violation): void => {
       count += 1;

@@ -17,11 +17,12 @@ async function main(): Promise<number> {
       swarm: { type: 'boolean', default: false },
       requests: { type: 'boolean', default: false },
       edits: { type: 'boolean', default: false },
+      interruptions: { type: 'boolean', default: false },
     },
   });
   const servers = values.servers === undefined ? null : values.servers === '2' ? 2 : 3;
   const family =
-    (['edits', 'lasting', 'partitions', 'requests', 'swarm'] as const).find(
+    (['edits', 'interruptions', 'lasting', 'partitions', 'requests', 'swarm'] as const).find(
       (name) => values[name],
     ) ?? 'faults';
   const run: Run = async (seed, trace) => await FAMILIES[family](seed, { servers, trace });

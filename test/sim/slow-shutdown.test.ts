@@ -52,6 +52,16 @@ function slowDown(world: World, times: { stopMs: number; recoveryMs: number }): 
 const switchToPg2 = (world: World): void =>
   world.changeSpec((spec) => ({ ...spec, primary: 'pg2' }));
 
+async function cutWhileStopping(world: World): Promise<void> {
+  for (let waitedMs = 0; world.state?.change?.phase !== 'stopping'; waitedMs += 100) {
+    expect(waitedMs, 'the wait for a switchover').to.be.below(120_000);
+    await world.scheduler.runFor(100);
+  }
+  const heal = world.network.cut({ channels: ['replication'], from: null, to: null });
+  await world.scheduler.runFor(20_000);
+  heal();
+}
+
 describe('a primary with a long shutdown checkpoint', function () {
   this.timeout(1_800_000);
 
@@ -75,15 +85,17 @@ describe('a primary with a long shutdown checkpoint', function () {
     expect(downtimeMs).to.be.within(120_000, 123_000);
   });
 
-  it('does not repeat a switchover that was aborted after stopping the primary', async () => {
-    const { primary, stops } = await play(240_000, async (world) => {
-      slowDown(world, { stopMs: 3000, recoveryMs: RECOVERY_MS });
-      switchToPg2(world);
-      while (world.state?.change?.phase !== 'stopping') await world.scheduler.runFor(10);
-      const heal = world.network.cut({ channels: ['replication'], from: null, to: null });
-      await world.scheduler.runFor(20_000);
-      heal();
+  for (const [failures, expected, title] of [
+    [1, 'pg2', 'repeats a switchover whose connection failed after the primary was stopped'],
+    [2, 'pg1', 'does not repeat such a switchover twice'],
+  ] as const) {
+    it(title, async () => {
+      const { primary, stops } = await play(240_000, async (world) => {
+        slowDown(world, { stopMs: 3000, recoveryMs: RECOVERY_MS });
+        switchToPg2(world);
+        for (let count = 0; count < failures; count += 1) await cutWhileStopping(world);
+      });
+      expect({ primary, stops }).to.deep.equal({ primary: expected, stops: 2 });
     });
-    expect({ primary, stops }).to.deep.equal({ primary: 'pg1', stops: 1 });
-  });
+  }
 });

@@ -3,6 +3,7 @@ import { expect } from 'chai';
 import { decide } from '../../src/core/decide';
 import { formatLsn, lsnToBytes } from '../../src/core/postgres/lsn';
 import { type ClusterSnapshot } from '../../src/core/situation';
+import { type AbortedSwitchover } from '../../src/core/state';
 import { afterRecord, round, switchover, withReport, withState } from '../support/world';
 
 const MEGABYTE = 1024n ** 2n;
@@ -104,6 +105,31 @@ describe('a switchover that is aborted after the primary was stopped', () => {
     const requestAfter = (situation: ClusterSnapshot): unknown =>
       afterRecord(aged(withState(situation, { request }), 301_000, 301_000)).state?.request;
     expect([stopping, unfinished].map(requestAfter)).to.deep.equal([null, null]);
+  });
+
+  it('distinguishes WAL that did not arrive from WAL that was not replayed', () => {
+    const stopped = aged(round(checkpointing).situation, 11_000, 11_000);
+    const { postgres } = stopped.observation.reports['pg2']!.report;
+    if (postgres.state !== 'standby') throw new Error('pg2 is not a standby');
+    const early = formatLsn(1n);
+    const refusals = [early, postgres.receivedLsn].map((receivedLsn) => {
+      const report = { postgres: { ...postgres, receivedLsn, replayedLsn: early } };
+      return afterRecord(withReport(stopped, 'pg2', report)).state!.refusal!;
+    });
+    expect(refusals.map((each) => each.isDueToFailure)).to.deep.equal([true, undefined]);
+  });
+
+  it('is retried a minute after writes have resumed, but only after a first failure', () => {
+    const recorded = afterRecord(resumed);
+    const ruleAt = (delayMs: number, change: Partial<AbortedSwitchover>): string =>
+      decide({
+        ...withState(recorded, { refusal: { ...recorded.state!.refusal!, ...change } }),
+        now: new Date(Date.parse(resumed.now) + delayMs).toISOString(),
+      }).rule;
+    expect(ruleAt(59_000, { isDueToFailure: true })).to.equal('switchover-refused');
+    expect(ruleAt(60_000, { isDueToFailure: true })).to.equal('switchover-begin');
+    expect(ruleAt(600_000, { isDueToFailure: true, attempts: 2 })).to.equal('switchover-refused');
+    expect(ruleAt(600_000, {})).to.equal('switchover-refused');
   });
 
   it('reports the downtime once writes have resumed', () => {

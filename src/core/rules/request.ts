@@ -3,7 +3,7 @@
  * the current one. It starts once the target is eligible. Until then, the status shows what is
  * blocking it.
  */
-import { backoffMs } from '../backoff';
+import { findDowntimeObstacle, findRetryWait } from '../failover/switchover-retry';
 import { failoverPriority } from '../failover/priority';
 import { describeCommit } from '../git/source';
 import { type ServerView, type ClusterView } from '../situation';
@@ -25,15 +25,6 @@ import { isContainerBeingReplaced } from '../swarm/drift';
 import { isUpdateExpected } from './configuration';
 import { byIntegrity, describeCorruption } from '../activity/corruption';
 import { type Reason } from '../reasons';
-
-/** The initial retry delay after an aborted switchover. It doubles each time, up to an hour. */
-export const INITIAL_SWITCHOVER_RETRY_DELAY_MS = 60_000;
-const MAX_SWITCHOVER_RETRY_DELAY_MS = 3_600_000;
-
-/** The delay before an aborted switchover is retried for the same spec generation. */
-export function switchoverRetryDelayMs(attempts: number): number {
-  return backoffMs(attempts, INITIAL_SWITCHOVER_RETRY_DELAY_MS, MAX_SWITCHOVER_RETRY_DELAY_MS);
-}
 
 /** A pending switchover, with its reason and any obstacle that blocks it. */
 interface Request extends Pick<RoleChange, 'reason' | 'cause'> {
@@ -275,31 +266,12 @@ function handoverRequest(view: ClusterView): Request | null {
 const obstacleOf = (view: ClusterView, target: ServerView): SwitchoverBlocker | null =>
   findDowntimeObstacle(view, target) ?? findTargetObstacle(view, target);
 
-/**
- * After an attempt that interrupted writes, switchovers to any server wait for a user. A spec
- * change or `pgswarm promote` ends the wait.
- */
-function findDowntimeObstacle(
-  { state: { refusal, cluster }, generation }: ClusterView,
-  target: ServerView,
-): SwitchoverBlocker | null {
-  if (refusal?.generation !== generation || refusal.hasCausedDowntime !== true) return null;
-  const { writeGapMs } = refusal;
-  const duration = writeGapMs === undefined ? '' : ` for up to ${Math.ceil(writeGapMs / 1000)} s`;
-  const because = `the last attempt was aborted: ${refusal.because}. It interrupted writes${duration}, so it will not be retried automatically. To retry, change the spec or run: pgswarm promote ${cluster} ${target.name}`;
-  return { reason: 'SwitchoverGivenUp', because };
-}
-
 function findTargetObstacle(view: ClusterView, target: ServerView): SwitchoverBlocker | null {
   const { refusal } = view.state;
   const isRetried = refusal?.generation === view.generation && refusal.hasCausedDowntime !== true;
   if (isRetried && refusal.to === target.name) {
-    const nextMs = Date.parse(refusal.at) + switchoverRetryDelayMs(refusal.attempts);
-    if (Date.parse(view.situation.now) < nextMs) {
-      const at = new Date(nextMs).toISOString();
-      const because = `the last attempt was aborted: ${refusal.because}. The switchover will be retried at ${at}, or sooner if the spec changes`;
-      return { reason: 'SwitchoverGivenUp', because };
-    }
+    const wait = findRetryWait(refusal, view.situation.now);
+    if (wait !== null) return wait;
   }
   // The old container reports normally for a moment, and would stop in the middle of the switchover.
   const replaced = isContainerBeingReplaced(target, view)

@@ -90,6 +90,21 @@ function stopFailure(found: ActiveRoleChange, view: ClusterView): string | null 
     : `${found.change.to} did not catch up within ${seconds} s`;
 }
 
+/**
+ * Distinguishes the failure of a server or connection from a slow shutdown or replay, which would
+ * abort the next attempt too.
+ */
+function hasServerOrConnectionFailed(found: ActiveRoleChange): boolean {
+  const { from, to, change } = found;
+  const standby = to?.asStandby;
+  if (from?.report == null || to?.report == null) return true;
+  const end = endOfWal(found);
+  if (end === null) return findConfirmedShutdownReport(from, change) !== null;
+  if (standby?.receivedLsn == null) return true;
+  const received = positionAt(standby, standby.receivedLsn);
+  return !hasReached(received, end, { diverged: false, unknown: false });
+}
+
 export const switchoverRules: readonly Rule[] = [
   rule<ActiveRoleChange & { end: WalPosition }>({
     id: 'switchover-promote',
@@ -124,14 +139,17 @@ export const switchoverRules: readonly Rule[] = [
       return found !== null && why !== null ? { ...found, why } : null;
     },
     because: ({ change, why }) => `${why}; ${change.from} remains the primary`,
-    steps: ({ change, why }, view) =>
-      buildStateUpdateSteps(
-        abortSwitchover(view.state, change, { because: why, at: view.situation.now }),
+    steps: (found, view) => {
+      const { change, why } = found;
+      const cause = hasServerOrConnectionFailed(found) ? { isDueToFailure: true as const } : {};
+      return buildStateUpdateSteps(
+        abortSwitchover(view.state, change, { because: why, at: view.situation.now, ...cause }),
         {
           summary: `restart ${change.from} as primary`,
           message: `switchover to ${change.to} aborted: ${why}; ${change.from} remains the primary`,
         },
-      ),
+      );
+    },
   }),
   rule<ActiveRoleChange>({
     id: 'switchover-await-stop',

@@ -448,7 +448,7 @@ export interface PostgresCluster {
        */
       maxLag?: string;
       /**
-       * Write downtime after which a switchover is aborted, not counting the time in which the old primary's shutdown checkpoint makes progress. The old primary then finishes its shutdown and restarts without data loss, which adds to the downtime. The switchover is not retried automatically.
+       * Write downtime after which a switchover is aborted, not counting the time in which the old primary's shutdown checkpoint makes progress. The old primary then finishes its shutdown and restarts without data loss, which adds to the downtime. The switchover is retried once if a server or connection failed, but not if the shutdown or the replay was too slow.
        */
       timeout?: string;
     };

@@ -12,6 +12,7 @@ import { coversOnlyThisTerm, getCommitHolders } from '../replication/sync';
 import {
   MAX_STORED_EVENTS,
   type ClusterEvent,
+  type AbortedSwitchover,
   type ClusterState,
   type PrimaryOverride,
   type PromotionRequest,
@@ -361,7 +362,7 @@ export function recordTimeline(state: ClusterState, timeline: number): ClusterSt
 export function abortSwitchover(
   state: ClusterState,
   change: RoleChange,
-  why: { readonly because: string; readonly at: string },
+  why: Pick<AbortedSwitchover, 'because' | 'at' | 'isDueToFailure'>,
 ): ClusterState {
   const before = state.refusal?.generation === change.generation ? state.refusal.attempts : 0;
   const isRequestOver = state.request?.to === change.to;
