@@ -134,6 +134,8 @@ export class Postgres {
   logicalSlots: readonly LogicalSlotReport[] = [];
   /** Whether a database has the default `synchronous_commit = local`. */
   commitsLocally = false;
+  /** Whether a user disabled synchronous replication while no operator could record the change. */
+  isUnsupervised = false;
   /** The value of `synchronized_standby_slots`. */
   awaitedSlots: readonly string[] | null = null;
   /** The ID assigned when the volume was populated. */
@@ -451,7 +453,8 @@ export class Postgres {
   }
 
   #acknowledge(at: Position, isSynchronous: boolean): void {
-    this.#world.happen({ kind: 'acknowledged', server: this.server, at, isSynchronous });
+    const { server, isUnsupervised } = this;
+    this.#world.happen({ kind: 'acknowledged', server, at, isSynchronous, isUnsupervised });
   }
 
   /** Acknowledges the commits that enough standbys have confirmed. */
