@@ -90,6 +90,8 @@ export const dataVolumeName = (cluster: string, server: string): string =>
 export const sharedVolumeName = (cluster: string): string => `pgswarm.${cluster}.shared`;
 export const archiveVolumeName = (cluster: string, server: string): string =>
   `pgswarm.${cluster}.${server}.archive`;
+export const isVolumeOfCluster = (volume: string, cluster: string): boolean =>
+  volume.startsWith(`pgswarm.${cluster}.`);
 
 /**
  * The name of the secret that holds the root key, from which all of an installation's keys and

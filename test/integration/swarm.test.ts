@@ -7,10 +7,11 @@ import {
   requireSwarmManager,
   type Docker,
 } from '../../src/adapters/swarm/docker';
+import { removeLocalVolume } from '../../src/adapters/swarm/local-volumes';
 import { createSwarmAdapter } from '../../src/adapters/swarm/swarm';
 import { buildDesiredSwarmObjects, type DesiredSwarmObjects } from '../../src/core/swarm/desired';
 import { diffServiceSpec } from '../../src/core/swarm/diff';
-import { CONTROL_NETWORK } from '../../src/core/names';
+import { CLUSTER_LABEL, CONTROL_NETWORK, dataVolumeName } from '../../src/core/names';
 import {
   type ObservedService,
   type ObservedSwarm,
@@ -109,6 +110,40 @@ describe('Swarm', () => {
       differences: [],
     });
   };
+
+  describe('removing a volume that a stopped container uses', () => {
+    const volume = dataVolumeName(cluster, 'crashed');
+    const task = { 'com.docker.swarm.task.id': 'forgotten' };
+    const listVolumes = async (): Promise<unknown> =>
+      await docker.get('/volumes', { query: { filters: { name: [volume] } } });
+
+    async function leaveContainer(labels: Readonly<Record<string, string>>): Promise<string> {
+      const body = {
+        Image: 'pgswarm:dev',
+        Labels: labels,
+        HostConfig: { Binds: [`${volume}:/v`] },
+      };
+      return ((await docker.post('/containers/create', { body })) as { Id: string }).Id;
+    }
+
+    for (const [owner, labels] of [
+      ['a user', { [CLUSTER_LABEL]: cluster }],
+      ['another cluster', { ...task, [CLUSTER_LABEL]: cluster.slice(0, -1) }],
+    ] as const) {
+      it(`fails if the container belongs to ${owner}`, async () => {
+        const id = await leaveContainer(labels);
+        const { message } = await failureOf(removeLocalVolume(docker, volume, 1));
+        expect(message).to.include('volume is in use');
+        await docker.delete(`/containers/${id}`);
+      });
+    }
+
+    it('removes the container if it belongs to a forgotten task of the cluster', async () => {
+      await leaveContainer({ ...task, [CLUSTER_LABEL]: cluster });
+      await removeLocalVolume(docker, volume, 1);
+      expect(await listVolumes()).to.deep.include({ Volumes: [] });
+    });
+  });
 
   it('lists nodes with their addresses', async () => {
     const { nodes } = await swarm.observe(cluster);

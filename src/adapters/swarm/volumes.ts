@@ -7,9 +7,10 @@
  */
 import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
-import { errorMessage, hasErrorCode, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { type SwarmStep } from '../../core/steps';
 import { type Docker } from './docker';
+import { deleteIfPresent } from './local-volumes';
 
 type RemoveVolumes = Extract<SwarmStep, { kind: 'remove-volumes' }>;
 
@@ -27,7 +28,7 @@ export async function removeVolumes(
   authFor: (image: string) => string | null,
 ): Promise<void> {
   const name = jobName(step);
-  await removeService(docker, name);
+  await deleteIfPresent(docker, `/services/${name}`);
   for (const [index, image] of step.images.entries()) {
     try {
       const body = jobSpec(name, image, step);
@@ -38,7 +39,7 @@ export async function removeVolumes(
       const isLast = index === step.images.length - 1;
       if (isLast || !errorMessage(error).includes(IMAGE_MISSING)) throw error;
     } finally {
-      await removeService(docker, name);
+      await deleteIfPresent(docker, `/services/${name}`);
     }
   }
 }
@@ -102,12 +103,4 @@ async function waitForJob(docker: Docker, service: string, step: RemoveVolumes):
 function failure({ volumes, server }: RemoveVolumes, because: string): OperatingError {
   const text = `Could not remove the volumes for ${server} (${volumes.join(', ')}): ${because}.`;
   return new OperatingError('transient', 'VolumesNotRemoved', text);
-}
-
-async function removeService(docker: Docker, name: string): Promise<void> {
-  try {
-    await docker.delete(`/services/${name}`);
-  } catch (error) {
-    if (!hasErrorCode(error, 'NotFound')) throw error;
-  }
 }

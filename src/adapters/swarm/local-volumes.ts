@@ -1,0 +1,57 @@
+/** Removes a volume from the Docker daemon of its node. */
+import { setTimeout as pause } from 'node:timers/promises';
+import { hasErrorCode } from '../../core/errors';
+import { CLUSTER_LABEL, isVolumeOfCluster } from '../../core/names';
+import { type Docker } from './docker';
+
+const ATTEMPTS_MAX = 30;
+const RETRY_AFTER_MS = 1_000;
+const TASK_LABEL = 'com.docker.swarm.task.id';
+
+interface ListedContainer {
+  readonly Id: string;
+  readonly Labels: Readonly<Record<string, string>>;
+}
+
+/** Removal is retried because a volume can remain in use briefly after its container is removed. */
+export async function removeLocalVolume(
+  docker: Docker,
+  name: string,
+  attemptsMax = ATTEMPTS_MAX,
+): Promise<void> {
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      await removeStoppedTaskContainers(docker, name);
+      await deleteIfPresent(docker, `/volumes/${encodeURIComponent(name)}`);
+      return;
+    } catch (error) {
+      if (attempt >= attemptsMax) throw error;
+      await pause(RETRY_AFTER_MS);
+    }
+  }
+}
+
+/**
+ * After a node has crashed, Swarm can forget a task without removing its container, which then
+ * keeps the volume in use indefinitely. Containers of users and of other clusters are kept.
+ */
+async function removeStoppedTaskContainers(docker: Docker, volume: string): Promise<void> {
+  const filters = {
+    volume: [volume],
+    status: ['created', 'exited', 'dead'],
+    label: [TASK_LABEL, CLUSTER_LABEL],
+  };
+  const listed = await docker.get('/containers/json', { query: { all: true, filters } });
+  for (const { Id: id, Labels: labels } of listed as readonly ListedContainer[]) {
+    if (!isVolumeOfCluster(volume, labels[CLUSTER_LABEL] ?? '')) continue;
+    await deleteIfPresent(docker, `/containers/${id}`);
+  }
+}
+
+export async function deleteIfPresent(docker: Docker, path: string): Promise<void> {
+  try {
+    await docker.delete(path);
+  } catch (error) {
+    if (!hasErrorCode(error, 'NotFound')) throw error;
+  }
+}
