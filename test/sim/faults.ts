@@ -36,7 +36,7 @@ const nodeOfServer = (world: World, random: Random): SimNode => {
   return node.postgres === null ? random.pick(world.nodes.slice(0, 2)) : node;
 };
 
-export const leadingNode = (world: World): SimNode | undefined =>
+const leadingNode = (world: World): SimNode | undefined =>
   world.nodes.find(({ operator }) => operator?.leadership.isLeading());
 
 const primaryNode = (world: World): SimNode | undefined =>

@@ -17,8 +17,4 @@ describe('a failover after a user has disabled synchronous replication', () => {
     sinon.stub(syncModule, 'isSyncOverridden').returns(false);
     expect((await run(56))?.invariant).to.equal('S3');
   });
-
-  it('keeps a single primary and converges if no operator could record the change', async () => {
-    expect(await run(485_240)).to.equal(null);
-  });
 });

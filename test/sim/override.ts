@@ -1,5 +1,4 @@
 /** An administrator weakens synchronous replication with SQL, and the primary's node fails later. */
-import { leadingNode } from './faults';
 import { type Random } from './kernel/random';
 import { type World } from './world/world';
 
@@ -13,11 +12,7 @@ export async function overrideSynchronousStandbys(world: World, random: Random):
   world.trace('user', () => "set synchronous_standby_names = ''");
   volume.postgres.data!.sync = null;
   volume.postgres.reload();
-  // Without a leader that can record it, the only evidence is lost with the primary's node.
-  const leader = leadingNode(world);
-  volume.postgres.isUnsupervised = leader === undefined || !world.raft.isServing(leader.name);
   await losePrimary(world, random);
-  volume.postgres.isUnsupervised = false;
 }
 
 export async function lowerCommitDefault(world: World, random: Random): Promise<void> {

@@ -20,8 +20,7 @@ export class Promises {
   see(happening: WorldEvent): void {
     switch (happening.kind) {
       case 'acknowledged':
-        if (happening.isLocal === true || happening.isUnsupervised === true) return;
-        if (this.#isBinding(happening)) this.#keep(happening.at);
+        if (happening.isLocal !== true && this.#isBinding(happening)) this.#keep(happening.at);
         return;
       case 'state': {
         const { before, after } = happening;

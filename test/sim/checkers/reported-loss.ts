@@ -24,7 +24,7 @@ export class ReportedLoss implements Checker {
         this.#promoted.set(this.#named.get(happening.server) ?? 0, happening.from);
         break;
       case 'acknowledged':
-        if (happening.isUnsupervised !== true) this.#acknowledge(happening.server, happening.at);
+        this.#acknowledge(happening.server, happening.at);
         break;
       default:
         return null;

@@ -18,8 +18,6 @@ export type WorldEvent =
       readonly isSynchronous: boolean;
       /** Set if the session has lowered `synchronous_commit`. */
       readonly isLocal?: true;
-      /** A user disabled synchronous replication while no operator could record the change. */
-      readonly isUnsupervised?: boolean;
     }
   /** A standby was promoted, so only its WAL up to this position survives. */
   | { readonly kind: 'promoted'; readonly server: string; readonly from: Position }

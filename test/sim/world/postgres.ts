@@ -134,8 +134,6 @@ export class Postgres {
   logicalSlots: readonly LogicalSlotReport[] = [];
   /** Whether a database has the default `synchronous_commit = local`. */
   commitsLocally = false;
-  /** Whether a user disabled synchronous replication while no operator could record the change. */
-  isUnsupervised = false;
   /** The value of `synchronized_standby_slots`. */
   awaitedSlots: readonly string[] | null = null;
   /** The ID assigned when the volume was populated. */
@@ -453,8 +451,7 @@ export class Postgres {
   }
 
   #acknowledge(at: Position, isSynchronous: boolean): void {
-    const { server, isUnsupervised } = this;
-    this.#world.happen({ kind: 'acknowledged', server, at, isSynchronous, isUnsupervised });
+    this.#world.happen({ kind: 'acknowledged', server: this.server, at, isSynchronous });
   }
 
   /** Acknowledges the commits that enough standbys have confirmed. */
