@@ -44,7 +44,7 @@ import { requestExpiryRules } from './rules/request-expiry';
 import { disasterRecoveryRules } from './rules/recovery';
 import { restoreRules } from './rules/restore';
 import { switchoverRules } from './rules/switchover';
-import { synchronousReplicationRules } from './rules/synchronous';
+import { synchronousReplicationRules, syncOverrideRules } from './rules/synchronous';
 import { appendClusterEvent } from './transitions/roles';
 import { rollbackRules, RULES_ALLOWED_DURING_ROLLBACK } from './rules/rollback';
 import { importRules, importWaitRules } from './rules/import';
@@ -63,6 +63,7 @@ export const RULES: readonly Rule[] = [
   ...importRules,
   ...restoreRules,
   ...sharedStorageRules,
+  ...syncOverrideRules,
   ...promotionRules,
   ...requestExpiryRules,
   ...failoverRules,

@@ -112,6 +112,8 @@ interface LocalStateValues {
   readonly rollCall: string | null;
   /** The value of `synchronous_standby_names` applied to the running server. */
   readonly syncApplied: string | null;
+  /** An LSN that follows every commit of `markers.syncOverride`, or null if none is known yet. */
+  readonly overrideEndLsn: Lsn | null;
   /** The slots in `synchronized_standby_slots`, or null if there are no logical subscribers. */
   readonly synchronizedSlots: readonly string[] | null;
   /** ID of a restore that reached the end of WAL before its recovery target. */
@@ -228,6 +230,7 @@ export class LocalState {
       restartedFor: null,
       rollCall: null,
       syncApplied: null,
+      overrideEndLsn: null,
       synchronizedSlots: null,
       unreachedRestoreId: null,
       upgradeAttempt: null,
@@ -344,6 +347,7 @@ export class LocalState {
       upgradeAttempt: this.#values.upgradeAttempt,
       ...permissions,
       syncApplied: this.#values.syncApplied,
+      overrideEndLsn: this.#values.overrideEndLsn,
       restartedFor: this.#values.restartedFor,
       positions: this.#values.positions,
     };
@@ -459,7 +463,7 @@ export class LocalState {
     const { assignment, volume, busy, problem, checkpointedFor } = this.#values;
     const { restartedFor, isLeaving, divergence, heldBack, refused, contents } = this.#values;
     const { isPasswordChanged, interruptions, synchronizedSlots } = this.#values;
-    const { strayLsn, reclonedFor, losslessTerm } = this.#values.markers;
+    const { strayLsn, reclonedFor, losslessTerm, syncOverride } = this.#values.markers;
     const { through } = this.#values.upstream ?? {};
     const obeys =
       assignment === null
@@ -497,6 +501,7 @@ export class LocalState {
         : {}),
       divergence,
       ...(losslessTerm === undefined ? {} : { losslessTerm }),
+      ...(syncOverride === undefined ? {} : { syncOverride }),
       ...this.#options.parts().reduce((all, part) => ({ ...all, ...part.report() }), IDLE),
       ...(contents === null ? {} : { contents }),
       ...(synchronizedSlots === null ? {} : { subscribersAwait: synchronizedSlots }),

@@ -9,6 +9,7 @@ import {
 import { advanceSlots, dropStaleLogicalSlots, reconcileSlots } from '../adapters/postgres/slots';
 import { errorMessage, OperatingError } from '../core/errors';
 import { renderSettings } from '../core/postgres/settings';
+import { type SyncOverride, type SyncStandbySet } from '../core/protocol';
 import { renderSynchronousStandbyNames } from '../core/replication/sync';
 import { checkpointBeforeShutdown, runRequestedCheckpoint } from './postgres/checkpoint';
 import {
@@ -22,6 +23,7 @@ import {
   writeHbaFile,
   writeRecoveryConfig,
   writeSynchronizedSlots,
+  discardConfigEdits,
   writeSyncStandbyConfig,
   writeUpstreamConfig,
 } from './postgres/data-directory';
@@ -57,7 +59,12 @@ import {
   selectAssignedVersion,
 } from './postgres/starting';
 import { configureUpstream, detachFromUpstream } from './postgres/upstream';
-import { dataDirectory, recordPrimaryTerm, readVolumeMarkers } from './volume/volume';
+import {
+  dataDirectory,
+  recordPrimaryTerm,
+  recordSyncOverride,
+  readVolumeMarkers,
+} from './volume/volume';
 import {
   fetchPeerTimelineHistories,
   isTimelineForkRequested,
@@ -208,6 +215,18 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
     await postgres.observe();
   },
   'set-sync': setSync,
+  'restore-sync': async (context, action) => {
+    await noteSyncOverride(context, action.override);
+    context.log.warn('Restoring synchronous_standby_names, which was changed outside pgswarm', {
+      value: action.override.syncNames,
+    });
+    await discardConfigEdits(dataDirectory(context.environment.dataVolume));
+    await setSync(context, action);
+  },
+  'note-override-end': async ({ state }, { lsn }) => {
+    await Promise.resolve(state.set({ overrideEndLsn: lsn }));
+  },
+  'clear-override': async (context) => await noteSyncOverride(context, null),
   'set-awaited': async ({ environment, postgres, state }, { slots }) => {
     // Before removing slots from `synchronized_standby_slots`, remove them from the report, so that
     // the operator stops relying on them before the change takes effect.
@@ -294,12 +313,22 @@ async function recordFirstStartAfterUpgrade(context: ActionContext): Promise<voi
  */
 async function setSync(
   { environment, postgres, state }: ActionDependencies<'environment' | 'postgres' | 'state'>,
-  { sync }: Extract<InstanceAction, { kind: 'set-sync' }>,
+  { sync }: { readonly sync: SyncStandbySet | null },
 ): Promise<void> {
   await writeSyncStandbyConfig(dataDirectory(environment.dataVolume), sync);
   await postgres.reload();
   await postgres.waitForSetting('synchronous_standby_names', renderSynchronousStandbyNames(sync));
+  // An earlier observation would be mistaken for an override.
+  if (postgres.report.state === 'primary') await postgres.refreshStatus();
   state.set({ syncApplied: renderSynchronousStandbyNames(sync) });
+}
+
+async function noteSyncOverride(
+  { environment, state }: Pick<ActionContext, 'environment' | 'state'>,
+  override: SyncOverride | null,
+): Promise<void> {
+  await recordSyncOverride(environment.dataVolume, override);
+  state.set({ markers: await readVolumeMarkers(environment.dataVolume), overrideEndLsn: null });
 }
 
 async function noteTerm(

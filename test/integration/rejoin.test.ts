@@ -142,6 +142,18 @@ describe('a rejoining server', function () {
     }
   });
 
+  it('reports that the lost transactions passed an overridden synchronous_standby_names', async () => {
+    expect(divergenceOf(other(primary))).to.have.property('transactions', 1);
+    expect(divergenceOf(other(primary))).not.to.have.property('wasSyncOverridden');
+    const old = await crashWithLosses(1, {
+      beforeCrash: () =>
+        writeFileSync(join(dataOf(primary), 'pgswarm-sync-override'), `${termOf(primary)}\n`),
+    });
+    await comesBack(old, 'rewind, crashed');
+    expect(divergenceOf(old)).to.include({ term: termOf(old), wasSyncOverridden: true });
+    expect(leader.last(old)?.syncOverride).to.equal(undefined);
+  });
+
   it('still reports the data loss after the instance manager restarts', async () => {
     const name = other(primary);
     const before = leader.last(name)?.divergence;

@@ -1,10 +1,24 @@
 import { expect } from 'chai';
 import sinon from 'sinon';
-import * as syncModule from '../../src/core/replication/sync';
+import { LocalState } from '../../src/instance/local-state';
+import { planSyncStandbyUpdate } from '../../src/instance/next-action/maintenance-actions';
+import * as overrideModule from '../../src/instance/next-action/sync-override';
 import { FAMILIES } from './families';
+import { Random } from './kernel/random';
+import { overrideUnobserved } from './override';
+import { runSeed } from './run';
 
 const run = async (seed: number) =>
   (await FAMILIES.faults(seed, { servers: null, trace: null })).violation;
+
+const runUnobserved = async (seed: number) =>
+  (
+    await runSeed(seed, {
+      ...{ servers: seed % 2 === 0 ? 2 : 3, trace: null, ttlMs: 5000, faults: [], faultsMs: 0 },
+      synchronous: { mode: 'any', number: 1, durability: 'required' },
+      prelude: async (world) => await overrideUnobserved(world, new Random(seed)),
+    })
+  ).violation;
 
 describe('a failover after a user has disabled synchronous replication', () => {
   afterEach(() => sinon.restore());
@@ -13,8 +27,27 @@ describe('a failover after a user has disabled synchronous replication', () => {
     expect(await run(56)).to.equal(null);
   });
 
-  it('violates S3 if that operator ignores the change', async () => {
-    sinon.stub(syncModule, 'isSyncOverridden').returns(false);
-    expect((await run(56))?.invariant).to.equal('S3');
+  it('loses no guaranteed commit if no operator leads', async () => {
+    expect(await run(485240)).to.equal(null);
+  });
+
+  it('violates S3 if the primary does not restore the setting', async () => {
+    sinon
+      .stub(overrideModule, 'planPrimarySyncActions')
+      .callsFake((facts, _, sync) => planSyncStandbyUpdate(facts, sync));
+    expect((await run(485240))?.invariant).to.equal('S3');
+  });
+
+  it('waits for the primary if the standbys lack commits from before the restoration', async () => {
+    for (const seed of [1, 2, 3, 4]) expect(await runUnobserved(seed), `${seed}`).to.equal(null);
+  });
+
+  it('violates S3 if the primary does not report the restored override', async () => {
+    const stub = sinon.stub(LocalState.prototype, 'report');
+    stub.callsFake(function (this: LocalState, postgres) {
+      const { syncOverride: _, ...report } = stub.wrappedMethod.call(this, postgres);
+      return report;
+    });
+    expect((await runUnobserved(1))?.invariant).to.equal('S3');
   });
 });

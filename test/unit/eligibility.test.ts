@@ -274,3 +274,19 @@ describe('a synchronous standby that has lost WAL', () => {
     expect([lossAfter(mb(40)), lossAfter(mb(41))]).to.deep.equal([true, undefined]);
   });
 });
+
+describe('a primary on which synchronous_standby_names was overridden', () => {
+  it('has its discarded commits counted as a data loss when it returns', () => {
+    const lossAfter = (override: { wasSyncOverridden?: true }): unknown => {
+      const returned = withReport(withState(running(), { synchronousTerms: [7] }), 'pg2', {
+        divergence: {
+          ...{ term: 7, timeline: 1, fromLsn: '0/1', toLsn: '0/2', bytes: 1, transactions: 4 },
+          ...{ firstCommitAt: null, lastCommitAt: null, keptIn: 'diverged/1', ...override },
+        },
+      });
+      return afterRecord(returned).state!.losses.map(({ isUnacknowledged }) => isUnacknowledged);
+    };
+    expect(lossAfter({})).to.deep.equal([true]);
+    expect(lossAfter({ wasSyncOverridden: true })).to.deep.equal([undefined]);
+  });
+});

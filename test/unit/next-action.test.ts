@@ -114,6 +114,7 @@ const facts = (changes: Partial<LocalServerState>): LocalServerState => ({
   mayStartPrimary: true,
   mayPromote: true,
   syncApplied: '',
+  overrideEndLsn: null,
   restartedFor: null,
   positions: {},
   slots: [],

@@ -5,7 +5,7 @@
  */
 import { expect } from 'chai';
 import { type PrimaryReport, type SyncStandbySet } from '../../src/core/protocol';
-import { synchronousReplicationRules } from '../../src/core/rules/synchronous';
+import { synchronousReplicationRules, syncOverrideRules } from '../../src/core/rules/synchronous';
 import {
   SYNC_CANDIDATE_MAX_LAG_BYTES,
   RECONNECT_GRACE_MS,
@@ -21,10 +21,13 @@ import {
   settle,
   spec,
   withDurability,
+  stoppedReport,
   withReport,
   withSpec,
   withState,
 } from '../support/world';
+
+const RULES = [...syncOverrideRules, ...synchronousReplicationRules];
 
 const LSN = '0/3000000';
 const SERVERS = ['pg1', 'pg2', 'pg3'].map((name, index) => ({
@@ -101,7 +104,7 @@ function decided(situation: ClusterSnapshot): Found {
   const view = buildClusterView(situation, stateOf(situation));
   const waiting: { rule: string; because: string }[] = [];
   const reasons: string[] = [];
-  for (const { id, evaluate } of synchronousReplicationRules) {
+  for (const { id, evaluate } of RULES) {
     const outcome = evaluate(view);
     if (outcome === null) continue;
     const [step] = outcome.steps;
@@ -135,6 +138,29 @@ const CASES: readonly Case[] = [
     rule: 'sync-overridden',
     sync: begun,
   })),
+  {
+    name: 'the primary has restored the setting and stopped before the standbys caught up',
+    situation: withReport(on, 'pg1', {
+      syncOverride: { term: stateOf(on).term, syncNames: '' },
+      postgres: stoppedReport('in production'),
+    }),
+    rule: 'sync-overridden',
+    sync: begun,
+  },
+  {
+    name: 'no barrier is recorded while the primary reports an override',
+    situation: withReport(inForce(asked, begun), 'pg1', {
+      syncOverride: { term: stateOf(on).term, syncNames: '' },
+    }),
+    rule: 'sync-changing',
+  },
+  {
+    name: 'the setting was overridden in an earlier term',
+    situation: withReport(on, 'pg1', {
+      syncOverride: { term: stateOf(on).term - 1, syncNames: '' },
+    }),
+    rule: null,
+  },
   {
     name: 'the setting was overridden after the barrier',
     situation: withState(asked, { sync: { ...begun, barrier: LSN } }),
@@ -395,7 +421,7 @@ describe('the rules of synchronous replication', () => {
 
   it('are all covered', () => {
     const reached = new Set(CASES.map(({ rule }) => rule));
-    for (const { id } of synchronousReplicationRules) expect(reached, id).to.include(id);
+    for (const { id } of RULES) expect(reached, id).to.include(id);
   });
 
   it('record events for changes and guarantees, but not for barriers', () => {

@@ -251,11 +251,19 @@ export interface WalDivergence {
   readonly transactions: number;
   /** Set if part of that WAL was no longer on the server, so `transactions` is a lower bound. */
   readonly isIncomplete?: true;
+  /** Set if commits may have been acknowledged without a standby (see `SyncOverride`). */
+  readonly wasSyncOverridden?: true;
   /** The times of the first and last commit (ISO 8601); null if there are no commits. */
   readonly firstCommitAt: string | null;
   readonly lastCommitAt: string | null;
   /** The directory in the data volume where the diverged WAL is preserved. */
   readonly keptIn: string;
+}
+
+/** A value of `synchronous_standby_names` that was set on a primary outside pgswarm. */
+export interface SyncOverride {
+  readonly term: number;
+  readonly syncNames: string;
 }
 
 export interface ServerActivity {

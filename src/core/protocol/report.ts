@@ -18,6 +18,7 @@ import type {
   PostgresInterruption,
   PostgresReport,
   SettingsReport,
+  SyncOverride,
   WalDivergence,
   ServerActivity,
 } from './postgres-report';
@@ -98,6 +99,11 @@ export interface Report {
    * reached the new primary.
    */
   readonly losslessTerm?: number;
+  /**
+   * Reported until the synchronous standbys have the commits that the override let pass. Absent
+   * before 0.5.0.
+   */
+  readonly syncOverride?: SyncOverride;
   /**
    * The LSN from which the standby replayed WAL that its upstream never wrote, which makes its
    * reported LSNs unreliable. Absent if no such WAL was detected.

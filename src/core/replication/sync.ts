@@ -84,12 +84,16 @@ export const getCommitHolders = ({
 export const coversOnlyThisTerm = (sync: SyncReplicationState): boolean =>
   sync.guaranteed === null && getCommitHolders(sync) !== null;
 
+/** Returns the standbys that the record assumes commits to wait for. */
+export const getAssumedSyncSet = (sync: SyncReplicationState): SyncStandbySet | null =>
+  getCommitHolders(sync) ?? (sync.barrier === null ? null : sync.wanted);
+
 /**
  * Whether the primary's `synchronous_standby_names` lets commits bypass the standbys on which the record
  * relies. No value that the operator assigns does so, even during a change.
  */
 export function isSyncOverridden(sync: SyncReplicationState, syncNames: string): boolean {
-  const relied = getCommitHolders(sync) ?? (sync.barrier === null ? null : sync.wanted);
+  const relied = getAssumedSyncSet(sync);
   if (relied === null || syncNames === renderSynchronousStandbyNames(sync.wanted)) return false;
   const [, number = '0', names = ''] = /^ANY (\d+) \("(.*)"\)$/.exec(syncNames) ?? [];
   return (

@@ -134,17 +134,21 @@ export const dataLossRules: readonly Rule[] = [
 ];
 
 /**
- * Stops counting a term as protected by synchronous replication if the new primary had confirmed
- * some of the discarded WAL to the old one, and must therefore have lost it before its promotion.
+ * Stops counting a term as protected by synchronous replication if the setting was overridden, or if
+ * the new primary had confirmed some of the discarded WAL to the old one, and must therefore have
+ * lost it before its promotion.
  */
 function withoutBrokenGuarantee(
   state: ClusterState,
   { report }: ServerView,
-  { term, fromLsn }: WalDivergence,
+  { term, fromLsn, wasSyncOverridden }: WalDivergence,
 ): ClusterState {
   const confirmed = report?.ledger?.confirmed;
-  if (confirmed?.term !== term || state.synchronousTerms === undefined) return state;
-  if (findLostConfirmation(confirmed, state.primary ?? '', fromLsn) === null) return state;
+  const isBroken =
+    wasSyncOverridden === true ||
+    (confirmed?.term === term &&
+      findLostConfirmation(confirmed, state.primary ?? '', fromLsn) !== null);
+  if (!isBroken || state.synchronousTerms === undefined) return state;
   return { ...state, synchronousTerms: state.synchronousTerms.filter((each) => each !== term) };
 }
 

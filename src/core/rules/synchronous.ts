@@ -10,6 +10,7 @@ import { type SyncReplicationSpec } from '../spec/spec';
 import { type ClusterState, type SyncReplicationState } from '../state';
 import {
   describeSyncSet,
+  getAssumedSyncSet,
   getCommitHolders,
   initialSyncState,
   isSameSyncSet,
@@ -67,7 +68,10 @@ function stepOf(view: ClusterView): SyncStep | null {
       isBeingReplaced: isContainerBeingReplaced(server, view) || isChangingNode(server, view),
     }));
   const durability = { active: view.spec.replication.synchronous, declared: declaredOf(view) };
-  return nextSyncStep(sync, raisedSyncSet(durability, candidates, sync.wanted), report);
+  // `sync-overridden` would withdraw a barrier for as long as the primary reports an override.
+  const observed =
+    findRestoredOverride(view) === null ? report : { ...report, isSyncInForce: false };
+  return nextSyncStep(sync, raisedSyncSet(durability, candidates, sync.wanted), observed);
 }
 
 const declaredOf = ({ situation }: ClusterView): SyncReplicationSpec | null =>
@@ -95,23 +99,37 @@ function missingStandbys(view: ClusterView, report: PrimaryReport): readonly str
   );
 }
 
-function describeOverride(view: ClusterView): string | null {
-  const { sync, primary, leaderEpoch, cluster } = view.state;
+/** Returns the overriding value of `synchronous_standby_names` if it invalidates the record. */
+function findOverride(view: ClusterView): string | null {
+  const { sync, leaderEpoch } = view.state;
+  if (getAssumedSyncSet(sync) === null) return null;
   const syncNames = reportOf(view)?.syncNames;
   // A report that was built for an earlier leader can predate the record.
   const isCurrent = view.primary?.report?.obeys?.leaderEpoch === leaderEpoch;
   return syncNames != null && isCurrent && isSyncOverridden(sync, syncNames)
-    ? `synchronous_standby_names was changed to '${syncNames}' outside pgswarm, so the standbys may lack acknowledged commits. To restore it, run: pgswarm restart ${cluster} ${primary ?? ''}`
-    : null;
+    ? syncNames
+    : findRestoredOverride(view);
 }
 
-export const synchronousReplicationRules: readonly Rule[] = [
+/** Returns an override that the primary has undone, but whose commits the standbys may still lack. */
+function findRestoredOverride({ primary, state }: ClusterView): string | null {
+  const override = primary?.report?.syncOverride;
+  return override?.term === state.term ? override.syncNames : null;
+}
+
+/** These rules precede the failover rules, which rely on the guarantee. */
+export const syncOverrideRules: readonly Rule[] = [
   rule<string>({
     id: 'sync-overridden',
     section: 'synchronous',
     about:
-      'Withdraws the durability guarantee if `synchronous_standby_names` was weakened on the primary outside pgswarm.',
-    when: describeOverride,
+      'Withdraws the durability guarantee if `synchronous_standby_names` was changed on the primary outside pgswarm.',
+    when: (view) => {
+      const syncNames = findOverride(view);
+      return syncNames === null
+        ? null
+        : `synchronous_standby_names was changed to '${syncNames}' outside pgswarm, so the standbys may lack acknowledged commits. The primary restores the setting; to change it, edit replication.synchronous in the cluster file`;
+    },
     because: (message) => message,
     steps: (message, { state }) =>
       buildStateUpdateSteps(setSyncState(state, initialSyncState(state.sync.wanted)), {
@@ -120,6 +138,9 @@ export const synchronousReplicationRules: readonly Rule[] = [
       }),
     condition: notSynchronous('SyncChanging'),
   }),
+];
+
+export const synchronousReplicationRules: readonly Rule[] = [
   rule<SyncReplicationState>({
     id: 'sync-change',
     section: 'synchronous',

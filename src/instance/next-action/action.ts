@@ -1,7 +1,7 @@
 /** The actions that an instance performs, one at a time, and the rules for aborting them. */
 import { type Lsn } from '../../core/postgres/lsn';
 import { type BootstrapRestoreConfig, type InPlaceRestoreRequest } from '../../core/restore/types';
-import { type SyncStandbySet, type AssignedTask } from '../../core/protocol';
+import { type SyncOverride, type SyncStandbySet, type AssignedTask } from '../../core/protocol';
 import { type ImportSpec } from '../../core/import/types';
 import { type MajorUpgradeOrder } from '../../core/major-upgrade/protocol';
 import { type Upstream } from '../../core/replication/types';
@@ -81,6 +81,15 @@ export type InstanceAction =
   /** Release the xmin of inactive slots, so that VACUUM can remove dead rows. */
   | { readonly kind: 'release-rows'; readonly slots: readonly string[] }
   | { readonly kind: 'set-sync'; readonly sync: SyncStandbySet | null }
+  /** Record an override of `synchronous_standby_names`, then undo it. */
+  | {
+      readonly kind: 'restore-sync';
+      readonly sync: SyncStandbySet | null;
+      readonly override: SyncOverride;
+    }
+  /** Note an LSN that follows every commit of the override. */
+  | { readonly kind: 'note-override-end'; readonly lsn: Lsn }
+  | { readonly kind: 'clear-override' }
   /**
    * Set `synchronized_standby_slots`, so that logical subscribers cannot get ahead of the standbys.
    * `slots` is null if there are no subscribers.

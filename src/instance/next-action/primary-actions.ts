@@ -15,6 +15,7 @@ import {
   planSyncStandbyUpdate,
   planUnresponsiveServerActions,
 } from './maintenance-actions';
+import { planPrimarySyncActions } from './sync-override';
 
 /**
  * Whether the server must start as a standby and then be promoted. Promotion is the only way to
@@ -49,7 +50,7 @@ export function planPrimaryActions(
         // Update `synchronized_standby_slots` first. A standby must not become synchronous while
         // logical subscribers can still get ahead of it.
         ...planSynchronizedSlotsUpdate(facts, task),
-        ...planSyncStandbyUpdate(facts, task.sync),
+        ...planPrimarySyncActions(facts, postgres, task.sync),
         ...planSwitchoverPreparation(facts, task.isAboutToStop),
         ...planCheckpoint(facts, task),
         ...planRestart(facts, task.restartFor),

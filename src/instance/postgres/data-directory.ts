@@ -71,13 +71,18 @@ export async function writePostgresSettings(
   const path = join(directory, SETTINGS_FILE);
   if ((await readTextFileIfExists(path)) !== text) await check(text);
   await writeFileDurably(path, text);
-  await writeFileDurably(join(directory, MAIN_CONFIG_FILE), renderMainConfig());
-  await writeFileDurably(join(directory, AUTO_FILE), '');
+  await discardConfigEdits(directory);
   await disableAlterSystem(directory);
   const summaries = join(directory, WAL_SUMMARY_CONFIG_FILE);
   if (!(await pathExists(summaries))) {
     await writeFileDurably(summaries, renderWalSummaryConfig(false));
   }
+}
+
+/** Resets the two files in which an edit takes precedence over the generated settings. */
+export async function discardConfigEdits(directory: string): Promise<void> {
+  await writeFileDurably(join(directory, MAIN_CONFIG_FILE), renderMainConfig());
+  await writeFileDurably(join(directory, AUTO_FILE), '');
 }
 
 /**

@@ -34,7 +34,7 @@ import {
   withFormatVersion,
 } from '../../core/format-version';
 import { along, latestPosition, positionAt } from '../../core/postgres/position';
-import { type WalDivergence } from '../../core/protocol';
+import { type SyncOverride, type WalDivergence } from '../../core/protocol';
 import { divergedWalDirectory } from '../volume/volume';
 import { type LocalWalState } from './compare';
 import { requireDataVolumeSpace } from './disk-space';
@@ -51,6 +51,7 @@ export interface SaveDivergedWalOptions {
   readonly source: WalDumpSource;
   /** The term in which the diverged WAL was written, as far as this server knows. */
   readonly term: number;
+  readonly syncOverride?: SyncOverride | undefined;
   readonly now: Date;
 }
 
@@ -78,6 +79,7 @@ export async function saveDivergedWal(
     bytes: along(range).bytesBetween(range.fromLsn, range.toLsn),
     transactions: summary.commits,
     ...(isComplete ? {} : { isIncomplete: true }),
+    ...(options.syncOverride?.term === term ? { wasSyncOverridden: true } : {}),
     firstCommitAt: summary.firstCommitAt,
     lastCommitAt: summary.lastCommitAt,
     keptIn: join('diverged', name),

@@ -41,6 +41,7 @@ export async function preserveDivergedWal(
     fork,
     source,
     term: getDivergedTerm(context),
+    syncOverride: state.values.markers.syncOverride,
     now: new Date(),
   }).finally(async () => {
     // pg_rewind must not take this segment for all WAL since the fork.

@@ -38,6 +38,7 @@ import { fallbackIfNotFound } from '../../adapters/files/missing';
 import {
   createDirectoryDurably,
   readTextFileIfExists,
+  removeFileDurably,
   syncDirectory,
   writeFileDurably,
 } from '../../adapters/postgres/durable-files';
@@ -48,7 +49,7 @@ import {
 import { errorMessage } from '../../core/errors';
 import { unsupportedFormatReason, withFormatVersion } from '../../core/format-version';
 import { type Lsn } from '../../core/postgres/lsn';
-import { type VolumeReport, type VolumeTag } from '../../core/protocol';
+import { type SyncOverride, type VolumeReport, type VolumeTag } from '../../core/protocol';
 import { isDirectorySwapPhase, RESTORE_FILE_NAMES } from '../../core/restore/in-place';
 import { hasNoDataDirectory } from '../../core/restore/lost-volume';
 import { readRestoreState, resumeInterruptedRestore } from '../restore/in-place';
@@ -82,6 +83,8 @@ const UNPACKED = 'pgdata.unpacked';
  * inside that directory, so that the two always move together.
  */
 const RECLONE_REQUEST_FILE = 'pgswarm-reclone';
+/** Holds the term and, on the following lines, the value of a `SyncOverride`. */
+const SYNC_OVERRIDE_FILE = 'pgswarm-sync-override';
 /** Files and directories on the volume that are meaningless without a data directory. */
 const NOTES: readonly string[] = [REWINDING, STRAY, TERM, DIVERGED];
 /**
@@ -135,6 +138,8 @@ export interface VolumeMarkers {
    * that term.
    */
   readonly losslessTerm?: number;
+  /** Present while the standbys may lack commits that were acknowledged during an override. */
+  readonly syncOverride?: SyncOverride;
   /** The reclone request that created the data directory, if any. */
   readonly reclonedFor?: string;
   /**
@@ -263,7 +268,9 @@ export async function readVolumeMarkers(volume: string): Promise<VolumeMarkers> 
   )?.trim();
   const losslessTerm = await readLosslessTerm(volume);
   const keptData = await readKeptData(volume);
+  const syncOverride = await readSyncOverride(volume);
   return {
+    ...(syncOverride === null ? {} : { syncOverride }),
     ...(keptData === null ? {} : { keptData }),
     ...(names.includes(UPGRADE_FILE_NAMES.undo) ? { hasUndoCopy: true } : {}),
     ...(losslessTerm === null ? {} : { losslessTerm }),
@@ -305,6 +312,23 @@ export async function markTermLossless(volume: string): Promise<void> {
 async function readLosslessTerm(volume: string): Promise<number | null> {
   const text = (await readTextFileIfExists(join(volume, TERM))) ?? '';
   return text.startsWith(LOSSLESS) ? Number(text.slice(LOSSLESS.length)) : null;
+}
+
+/** Persists an override of `synchronous_standby_names`. Pass null to remove it. */
+export async function recordSyncOverride(
+  volume: string,
+  override: SyncOverride | null,
+): Promise<void> {
+  const path = join(volume, DATA, SYNC_OVERRIDE_FILE);
+  if (override === null) await removeFileDurably(path);
+  else await writeFileDurably(path, `${override.term}\n${override.syncNames}`);
+}
+
+async function readSyncOverride(volume: string): Promise<SyncOverride | null> {
+  const text = await readTextFileIfExists(join(volume, DATA, SYNC_OVERRIDE_FILE));
+  if (text === null) return null;
+  const [term, ...lines] = text.split('\n');
+  return { term: Number(term), syncNames: lines.join('\n') };
 }
 
 /**

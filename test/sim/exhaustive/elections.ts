@@ -11,7 +11,10 @@ import {
 import { renderSynchronousStandbyNames } from '../../../src/core/replication/sync';
 import { leaseContractRules } from '../../../src/core/rules/contract';
 import { failoverRules } from '../../../src/core/rules/failover';
-import { synchronousReplicationRules } from '../../../src/core/rules/synchronous';
+import {
+  synchronousReplicationRules,
+  syncOverrideRules,
+} from '../../../src/core/rules/synchronous';
 import { type ClusterSnapshot } from '../../../src/core/situation';
 import { type ClusterState } from '../../../src/core/state';
 import { spec, withReport, withState } from '../../support/world';
@@ -35,7 +38,7 @@ export interface ElectionState {
 }
 
 const STANDBYS = ['pg2', 'pg3'];
-const RULES = [...leaseContractRules, ...synchronousReplicationRules];
+const RULES = [...syncOverrideRules, ...leaseContractRules, ...synchronousReplicationRules];
 
 function snapshotOf(
   base: ClusterSnapshot,

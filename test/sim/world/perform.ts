@@ -160,13 +160,21 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
     await performer.postgres.refreshStatus();
   },
   'advance-slots': async (performer) => await takes(performer, 2, 10),
-  'set-sync': async (performer, { sync }) => {
-    const { model, postgres, state } = performer;
-    await takes(performer, 2, 10);
-    if (model.data !== null) model.data.sync = sync;
-    await postgres.reload();
-    state.set({ syncApplied: renderSynchronousStandbyNames(sync) });
-    await postgres.refreshStatus();
+  'set-sync': setSync,
+  'restore-sync': async (performer, action) => {
+    await pause(NOTE_MS);
+    mark(performer.volume, performer.state, { syncOverride: action.override });
+    performer.state.set({ overrideEndLsn: null });
+    await setSync(performer, action);
+  },
+  'note-override-end': async ({ state }, { lsn }) => {
+    await Promise.resolve(state.set({ overrideEndLsn: lsn }));
+  },
+  'clear-override': async ({ state, volume }) => {
+    await pause(NOTE_MS);
+    const { syncOverride: _, ...markers } = volume.markers;
+    volume.markers = markers;
+    state.set({ markers, overrideEndLsn: null });
   },
   'set-awaited': async ({ model, postgres, state }, { slots }) => {
     await postgres.reload();
@@ -205,6 +213,18 @@ export async function perform(
   }
   // The compiler cannot see that the entry and the action are of the same kind.
   await (PERFORM[action.kind] as Perform<InstanceAction['kind']>)(performer, action, signal);
+}
+
+async function setSync(
+  performer: Performer,
+  { sync }: Pick<Extract<InstanceAction, { kind: 'set-sync' }>, 'sync'>,
+): Promise<void> {
+  const { model, postgres, state } = performer;
+  await takes(performer, 2, 10);
+  if (model.data !== null) model.data.sync = sync;
+  await postgres.reload();
+  state.set({ syncApplied: renderSynchronousStandbyNames(sync) });
+  await postgres.refreshStatus();
 }
 
 async function start(performer: Performer, _: unknown, signal: AbortSignal): Promise<void> {

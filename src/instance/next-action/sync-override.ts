@@ -1,0 +1,46 @@
+/**
+ * Undoes an edit of `synchronous_standby_names` on the primary. The instance manager does this
+ * itself, because the operator may be unreachable while the next failover still relies on the setting.
+ *
+ * Commits that were acknowledged in the meantime may exist only on the primary. A marker therefore
+ * remains until the standbys have flushed them, which takes the same steps as a new guarantee.
+ */
+import { type PrimaryReport, type SyncStandbySet } from '../../core/protocol';
+import {
+  initialSyncState,
+  nextSyncStep,
+  renderSynchronousStandbyNames,
+} from '../../core/replication/sync';
+import { type InstanceAction } from './action';
+import { type LocalServerState } from './facts';
+import { planSyncStandbyUpdate } from './maintenance-actions';
+
+export function planPrimarySyncActions(
+  facts: LocalServerState,
+  postgres: PrimaryReport,
+  sync: SyncStandbySet | null,
+): readonly InstanceAction[] {
+  const { syncApplied, term } = facts;
+  const { syncNames } = postgres;
+  // No guarantee depends on an empty setting.
+  const isReliedOn = syncApplied !== null && syncApplied !== '';
+  const own = [syncApplied, renderSynchronousStandbyNames(sync)];
+  if (isReliedOn && term !== null && syncNames !== null && !own.includes(syncNames)) {
+    return [{ kind: 'restore-sync', sync, override: { term, syncNames } }];
+  }
+  const update = planSyncStandbyUpdate(facts, sync);
+  return update.length > 0 ? update : planOverrideEnd(facts, postgres, sync);
+}
+
+function planOverrideEnd(
+  { markers: { syncOverride }, term, overrideEndLsn }: LocalServerState,
+  postgres: PrimaryReport,
+  sync: SyncStandbySet | null,
+): readonly InstanceAction[] {
+  if (syncOverride === undefined) return [];
+  // A new term establishes its own guarantee.
+  if (syncOverride.term !== term) return [{ kind: 'clear-override' }];
+  const step = nextSyncStep({ ...initialSyncState(sync), barrier: overrideEndLsn }, sync, postgres);
+  if (step.kind === 'barrier') return [{ kind: 'note-override-end', lsn: postgres.lsn }];
+  return step.kind === 'guarantee' || step.kind === 'steady' ? [{ kind: 'clear-override' }] : [];
+}

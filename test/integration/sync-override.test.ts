@@ -1,0 +1,123 @@
+/** A user disables synchronous replication by editing the primary's configuration files. */
+import { randomBytes } from 'node:crypto';
+import { appendFileSync, chmodSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { slotName } from '../../src/core/names';
+import { type Report, type AssignedTask } from '../../src/core/protocol';
+import { FakeLeader } from './support/fake-leader';
+import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
+import { isPrimary, isStreaming } from './support/reports';
+import { primaryWith, settingsWith } from './support/assignments';
+
+const CLUSTER = 'orders';
+const sync = { number: 1, names: ['pg2'] };
+const slots = [slotName('pg2')];
+
+const hasNames =
+  (names: string) =>
+  ({ postgres }: Report): boolean =>
+    postgres.state === 'primary' && postgres.syncNames === names;
+const isRestored = hasNames('ANY 1 ("pg2")');
+const isMarked = (report: Report): boolean => isRestored(report) && 'syncOverride' in report;
+const isCleared = (report: Report): boolean => isRestored(report) && !isMarked(report);
+
+describe('an edit of synchronous_standby_names', () => {
+  const binDirectory = findBinDirectory();
+  let root = '';
+  let leader: FakeLeader;
+  let pg1: InstanceProcess;
+  let pg2: InstanceProcess;
+
+  async function override(file: string): Promise<void> {
+    appendFileSync(join(pg1.volume, 'pgdata', file), "synchronous_standby_names = ''\n");
+    await pg1.sql('select pg_reload_conf()');
+  }
+
+  before(async function () {
+    if (binDirectory === null || runAs() === null) {
+      console.log('    skipped: needs PostgreSQL under /usr/lib/postgresql and the user postgres');
+      this.skip();
+    }
+    root = mkdtempSync(join(tmpdir(), 'pgswarm-override-'));
+    chmodSync(root, 0o755);
+    leader = new FakeLeader(CLUSTER, randomBytes(32), settingsWith());
+    const leaderPort = await leader.listen();
+    const { key } = leader;
+    [pg1, pg2] = ['pg1', 'pg2'].map(
+      (server) =>
+        new InstanceProcess({ root, cluster: CLUSTER, server, key, leaderPort, binDirectory }),
+    ) as [InstanceProcess, InstanceProcess];
+    await Promise.all([pg1.start(), pg2.start()]);
+    leader.assign('pg1', { kind: 'initialise', volumeId: 'v1' });
+    const { report } = await leader.until('pg1', ({ volume }) => volume.kind === 'tagged');
+    if (report.volume.kind !== 'tagged') throw new Error('the volume was not initialised');
+    const { systemIdentifier } = report.volume.tag;
+    leader.assign('pg1', primaryWith({ slots }));
+    await leader.until('pg1', isPrimary);
+    const upstream = {
+      ...{ server: 'pg1', host: '127.0.0.1', port: pg1.port },
+      ...{ slot: slotName('pg2'), systemIdentifier },
+    };
+    leader.assign('pg2', { kind: 'clone', volumeId: 'v2', from: upstream });
+    await leader.until('pg2', ({ volume }) => volume.kind === 'tagged');
+    const standby: AssignedTask = {
+      kind: 'standby',
+      upstream,
+      slots: [],
+      sync: null,
+      restartFor: null,
+    };
+    leader.assign('pg2', standby);
+    await leader.until('pg2', isStreaming);
+    leader.assign('pg1', primaryWith({ slots, sync }));
+    await leader.until('pg1', isRestored);
+    await pg1.sql('create table numbers (n int)');
+  });
+
+  after(async () => {
+    if (root === '') return;
+    for (const each of [pg1, pg2]) await each.die();
+    leader.close();
+    rmSync(root, { recursive: true, force: true });
+  });
+
+  it('is not suspected when the operator changes the setting', async () => {
+    leader.assign('pg1', primaryWith({ slots, sync: { number: 1, names: ['pg2', 'pg3'] } }));
+    await leader.until('pg1', hasNames('ANY 1 ("pg2", "pg3")'));
+    leader.assign('pg1', primaryWith({ slots }));
+    await leader.until('pg1', hasNames(''));
+    leader.assign('pg1', primaryWith({ slots, sync }));
+    await leader.until('pg1', isRestored);
+    expect(pg1.log).to.include('set-sync').and.not.to.include('restore-sync');
+  });
+
+  for (const file of ['postgresql.auto.conf', 'postgresql.conf', 'pgswarm-sync.conf']) {
+    it(`is undone if it is in ${file}`, async () => {
+      await override(file);
+      await leader.until('pg1', ({ syncOverride }) => syncOverride?.syncNames === '');
+      await leader.until('pg1', isCleared);
+      expect(await pg1.sql('select sync_state from pg_stat_replication')).to.equal('quorum');
+    });
+  }
+
+  it('is reported, also after a crash, until the standby has the commits that it let pass', async () => {
+    await pg2.die();
+    const committed = pg1.sql('insert into numbers values (1)');
+    await override('postgresql.auto.conf');
+    await committed;
+    const { report } = await leader.until('pg1', isMarked);
+    await pg1.die();
+    await pg1.start();
+    const isLater = (each: Report): boolean => each.bootId !== report.bootId && isRestored(each);
+    const { sequence } = (await leader.until('pg1', isLater)).report;
+    const later = await leader.until('pg1', (each) => each.sequence > sequence + 3);
+    expect(later.report.syncOverride).to.deep.equal({ term: report.obeys?.term, syncNames: '' });
+
+    await pg2.start();
+    await leader.until('pg1', isCleared);
+    await pg1.sql('set synchronous_commit = remote_apply; insert into numbers values (2)');
+    expect(await pg2.sql('select array_agg(n order by n) from numbers')).to.equal('{1,2}');
+  });
+});
