@@ -224,7 +224,8 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
     await setSync(context, action);
   },
   'note-override-end': async ({ state }, { lsn }) => {
-    await Promise.resolve(state.set({ overrideEndLsn: lsn }));
+    state.set({ overrideEndLsn: lsn });
+    await Promise.resolve();
   },
   'clear-override': async (context) => await noteSyncOverride(context, null),
   'set-awaited': async ({ environment, postgres, state }, { slots }) => {

@@ -168,7 +168,8 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
     await setSync(performer, action);
   },
   'note-override-end': async ({ state }, { lsn }) => {
-    await Promise.resolve(state.set({ overrideEndLsn: lsn }));
+    state.set({ overrideEndLsn: lsn });
+    await Promise.resolve();
   },
   'clear-override': async ({ state, volume }) => {
     await pause(NOTE_MS);
