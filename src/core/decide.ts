@@ -166,11 +166,12 @@ const isRollbackRule = (id: string): boolean => rollbackRules.some((rule) => rul
 
 /**
  * A cutover must end, because neither the source nor the cluster accepts clients until it does. A
- * pause does not stop the work that a server has begun, so its result is recorded too.
+ * pause does not stop the work that a server has begun, so its result is recorded too. Nor does it
+ * stop commits, so a broken guarantee must be withdrawn while the primary can still report it.
  */
 const mayActWhilePaused = (id: string): boolean =>
   ['cutover-found', 'cutover-revert', 'cutover-end'].includes(id) ||
-  ['load-end', 'backup-end', 'rehearsal-end'].includes(id) ||
+  ['load-end', 'backup-end', 'rehearsal-end', 'sync-overridden'].includes(id) ||
   isRollbackRule(id);
 
 function applicableRules({ situation, state }: ClusterView): readonly Rule[] {

@@ -294,7 +294,7 @@ function simulateAssignment(
   const { postgres, volume, checkpointedFor } = done;
   const obeys = { term, leaderEpoch, task: task.kind, contract, rollCall };
   const through = task.kind === 'standby' ? task.upstream.through : undefined;
-  const { follows: _, ...before } = report;
+  const { follows: _, syncOverride, ...before } = report;
   const changes = {
     postgres,
     volume,
@@ -309,6 +309,7 @@ function simulateAssignment(
     ...simulateArchiveCopies(view, server),
   };
   const isSame =
+    syncOverride === undefined &&
     report.follows === through?.server &&
     Object.entries(changes).every(([name, value]) =>
       sameJson(value, report[name as keyof typeof changes]),

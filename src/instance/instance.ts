@@ -127,6 +127,7 @@ export class Instance {
       peers,
       log,
       isStorageShared: options.isStorageShared ?? false,
+      findOverrideEnd: () => this.#state.findOverrideEnd(postgres.report),
       onChange: () => this.#changed(),
       onFence: (reason, message) => this.#state.interrupted(reason, message),
     });
@@ -246,6 +247,10 @@ export class Instance {
       });
     }
     if (answer.promised) {
+      const { overrideEnd, term } = request;
+      if (overrideEnd !== undefined) {
+        this.#state.set({ primaryOverrideEnd: { ...overrideEnd, term } });
+      }
       const isFirst = this.#promisedUntilMs === null || this.#promisedUntilMs < performance.now();
       if (isFirst) {
         log.info(

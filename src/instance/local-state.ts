@@ -25,7 +25,7 @@ import { type InstanceComponent, type ComponentReportFields } from './instance-c
 import { type RejoinState } from './rejoin/rejoin-method';
 import { EMPTY_VOLUME_MARKERS, type VolumeMarkers } from './volume/volume';
 import { type UpgradeAttemptReport } from '../core/major-upgrade/protocol';
-import { type Upstream } from '../core/replication/types';
+import { type Upstream, type WalPosition } from '../core/replication/types';
 
 export interface InstanceIdentity {
   readonly cluster: string;
@@ -114,6 +114,7 @@ interface LocalStateValues {
   readonly syncApplied: string | null;
   /** An LSN that follows every commit of `markers.syncOverride`, or null if none is known yet. */
   readonly overrideEndLsn: Lsn | null;
+  readonly primaryOverrideEnd: NonNullable<Report['primaryOverrideEnd']> | null;
   /** The slots in `synchronized_standby_slots`, or null if there are no logical subscribers. */
   readonly synchronizedSlots: readonly string[] | null;
   /** ID of a restore that reached the end of WAL before its recovery target. */
@@ -231,6 +232,7 @@ export class LocalState {
       rollCall: null,
       syncApplied: null,
       overrideEndLsn: null,
+      primaryOverrideEnd: null,
       synchronizedSlots: null,
       unreachedRestoreId: null,
       upgradeAttempt: null,
@@ -310,6 +312,14 @@ export class LocalState {
     const { database, owner } = assignment.settings;
     const isDone = rolesEnsured?.database === database && rolesEnsured.owner === owner;
     return isDone ? null : { database, owner };
+  }
+
+  /** Returns the end of the commits that an override let pass, while the standbys may lack them. */
+  findOverrideEnd(postgres: PostgresReport): WalPosition | null {
+    const { markers, assignment, overrideEndLsn } = this.#values;
+    if (postgres.state !== 'primary' || markers.syncOverride === undefined) return null;
+    if (markers.syncOverride.term !== assignment?.term) return null;
+    return { timeline: postgres.timeline, lsn: overrideEndLsn ?? postgres.lsn };
   }
 
   /** Collects the state needed to choose the next action. */
@@ -462,7 +472,8 @@ export class LocalState {
   snapshot(postgres: PostgresReport): Omit<Report, 'sequence'> {
     const { assignment, volume, busy, problem, checkpointedFor } = this.#values;
     const { restartedFor, isLeaving, divergence, heldBack, refused, contents } = this.#values;
-    const { isPasswordChanged, interruptions, synchronizedSlots } = this.#values;
+    const { isPasswordChanged, interruptions, synchronizedSlots, primaryOverrideEnd } =
+      this.#values;
     const { strayLsn, reclonedFor, losslessTerm, syncOverride } = this.#values.markers;
     const { through } = this.#values.upstream ?? {};
     const obeys =
@@ -502,6 +513,7 @@ export class LocalState {
       divergence,
       ...(losslessTerm === undefined ? {} : { losslessTerm }),
       ...(syncOverride === undefined ? {} : { syncOverride }),
+      ...(primaryOverrideEnd === null ? {} : { primaryOverrideEnd }),
       ...this.#options.parts().reduce((all, part) => ({ ...all, ...part.report() }), IDLE),
       ...(contents === null ? {} : { contents }),
       ...(synchronizedSlots === null ? {} : { subscribersAwait: synchronizedSlots }),

@@ -316,7 +316,11 @@ async function setSync(
   { environment, postgres, state }: ActionDependencies<'environment' | 'postgres' | 'state'>,
   { sync }: { readonly sync: SyncStandbySet | null },
 ): Promise<void> {
-  await writeSyncStandbyConfig(dataDirectory(environment.dataVolume), sync);
+  const directory = dataDirectory(environment.dataVolume);
+  // The value is unknown after a failed attempt, which a manual edit may have caused.
+  if (state.values.syncApplied === null) await discardConfigEdits(directory);
+  state.set({ syncApplied: null });
+  await writeSyncStandbyConfig(directory, sync);
   await postgres.reload();
   await postgres.waitForSetting('synchronous_standby_names', renderSynchronousStandbyNames(sync));
   // An earlier observation would be mistaken for an override.

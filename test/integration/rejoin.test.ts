@@ -143,14 +143,17 @@ describe('a rejoining server', function () {
   });
 
   it('reports that the lost transactions passed an overridden synchronous_standby_names', async () => {
-    expect(divergenceOf(other(primary))).to.have.property('transactions', 1);
-    expect(divergenceOf(other(primary))).not.to.have.property('wasSyncOverridden');
+    const earlier = leader.last(other(primary))?.divergence;
+    expect(earlier).to.include({ transactions: 1 }).and.not.to.have.property('wasSyncOverridden');
+    const term = leader.last(primary)?.obeys?.term;
     const old = await crashWithLosses(1, {
-      beforeCrash: () =>
-        writeFileSync(join(dataOf(primary), 'pgswarm-sync-override'), `${termOf(primary)}\n`),
+      afterCrash: async (name) => {
+        writeFileSync(join(dataOf(name), 'pgswarm-sync-override'), `${term}\n`);
+        await restart(name);
+      },
     });
     await comesBack(old, 'rewind, crashed');
-    expect(divergenceOf(old)).to.include({ term: termOf(old), wasSyncOverridden: true });
+    expect(divergenceOf(old)).to.include({ term, wasSyncOverridden: true });
     expect(leader.last(old)?.syncOverride).to.equal(undefined);
   });
 
@@ -680,6 +683,7 @@ describe('a rejoining server', function () {
       readonly inOrder?: boolean;
       readonly damageOlderWal?: (path: string) => void;
       readonly beforeCrash?: () => void;
+      readonly afterCrash?: (name: Name) => Promise<void>;
     } = {},
   ): Promise<Name> {
     const [old, next] = [primary, other(primary)];
@@ -693,6 +697,7 @@ describe('a rejoining server', function () {
     const current = await servers[old].sql('select pg_walfile_name(pg_current_wal_lsn())');
     options.beforeCrash?.();
     await (options.inOrder === true ? stop(old) : crash(old));
+    await options.afterCrash?.(old);
     for (const path of listSegmentsBefore(old, current)) options.damageOlderWal?.(path);
     await promote(next);
     await write(next, 2);

@@ -102,6 +102,15 @@ describe('an edit of synchronous_standby_names', () => {
     });
   }
 
+  it('does not prevent the operator from enabling synchronous replication', async () => {
+    leader.assign('pg1', primaryWith({ slots }));
+    await leader.until('pg1', hasNames(''));
+    await override('postgresql.auto.conf');
+    leader.assign('pg1', primaryWith({ slots, sync }));
+    await leader.until('pg1', isCleared);
+    expect(await pg1.sql('select sync_state from pg_stat_replication')).to.equal('quorum');
+  });
+
   it('is reported, also after a crash, until the standby has the commits that it let pass', async () => {
     await pg2.die();
     const committed = pg1.sql('insert into numbers values (1)');

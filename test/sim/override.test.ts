@@ -5,18 +5,18 @@ import { planSyncStandbyUpdate } from '../../src/instance/next-action/maintenanc
 import * as overrideModule from '../../src/instance/next-action/sync-override';
 import { FAMILIES } from './families';
 import { Random } from './kernel/random';
-import { overrideUnobserved } from './override';
+import { OBSTACLES, overrideUnobserved } from './override';
 import { runSeed } from './run';
 
 const run = async (seed: number) =>
   (await FAMILIES.faults(seed, { servers: null, trace: null })).violation;
 
-const runUnobserved = async (seed: number) =>
+const runUnobserved = async (seed: number, obstacle: (typeof OBSTACLES)[number]) =>
   (
     await runSeed(seed, {
       ...{ servers: seed % 2 === 0 ? 2 : 3, trace: null, ttlMs: 5000, faults: [], faultsMs: 0 },
       synchronous: { mode: 'any', number: 1, durability: 'required' },
-      prelude: async (world) => await overrideUnobserved(world, new Random(seed)),
+      prelude: async (world) => await overrideUnobserved(world, new Random(seed), obstacle),
     })
   ).violation;
 
@@ -38,16 +38,26 @@ describe('a failover after a user has disabled synchronous replication', () => {
     expect((await run(485240))?.invariant).to.equal('S3');
   });
 
-  it('waits for the primary if the standbys lack commits from before the restoration', async () => {
-    for (const seed of [1, 2, 3, 4]) expect(await runUnobserved(seed), `${seed}`).to.equal(null);
-  });
-
-  it('violates S3 if the primary does not report the restored override', async () => {
-    const stub = sinon.stub(LocalState.prototype, 'report');
-    stub.callsFake(function (this: LocalState, postgres) {
-      const { syncOverride: _, ...report } = stub.wrappedMethod.call(this, postgres);
-      return report;
+  for (const obstacle of OBSTACLES) {
+    it(`waits for the primary if the standbys lack those commits (${obstacle})`, async () => {
+      for (const seed of [1, 2, 3, 4]) {
+        expect(await runUnobserved(seed, obstacle), `seed ${seed}`).to.equal(null);
+      }
     });
-    expect((await runUnobserved(1))?.invariant).to.equal('S3');
-  });
+  }
+
+  for (const [obstacle, fields] of [
+    ['short cut', ['syncOverride', 'primaryOverrideEnd']],
+    ['lasting cut', ['primaryOverrideEnd']],
+  ] as const) {
+    it(`violates S3 if no server reports ${fields.join(' or ')} (${obstacle})`, async () => {
+      const stub = sinon.stub(LocalState.prototype, 'report');
+      stub.callsFake(function (this: LocalState, postgres) {
+        const report = stub.wrappedMethod.call(this, postgres);
+        for (const field of fields) Reflect.deleteProperty(report, field);
+        return report;
+      });
+      expect((await runUnobserved(1, obstacle))?.invariant).to.equal('S3');
+    });
+  }
 });

@@ -1,4 +1,6 @@
 /** An administrator weakens synchronous replication with SQL, and the primary's node fails later. */
+import { type ClusterState } from '../../src/core/state';
+import { type Channel } from './kernel/network';
 import { type Random } from './kernel/random';
 import { type World } from './world/world';
 
@@ -12,21 +14,35 @@ export async function overrideSynchronousStandbys(world: World, random: Random):
   await losePrimary(world, random);
 }
 
-/** The standbys miss the commits of the override, and the operator sees only the restored setting. */
-export async function overrideUnobserved(world: World, random: Random): Promise<void> {
+/** How the operator is kept from acting on an override, and for how long. */
+export const OBSTACLES = ['short cut', 'lasting cut', 'pause'] as const;
+
+/** The standbys miss the commits of the override, and the operator cannot react to it at once. */
+export async function overrideUnobserved(
+  world: World,
+  random: Random,
+  obstacle: (typeof OBSTACLES)[number],
+): Promise<void> {
   const { scheduler, network } = world;
+  const pause = (paused: ClusterState['paused']): void =>
+    world.changeState((state) => ({ ...state, paused }));
   await scheduler.runFor(random.between(8_000, 9_000));
   const { node } = world.server(world.state!.primary!)!;
-  const from = { from: node.name, to: null };
-  const reconnect = network.cut({ channels: ['control'], ...from });
-  const heal = network.cut({ channels: ['replication'], ...from });
+  const cut = (channel: Channel) => network.cut({ channels: [channel], from: node.name, to: null });
+  if (obstacle === 'pause') pause({ since: '', by: 'simulation' });
+  const reconnect = obstacle === 'pause' ? () => undefined : cut('control');
+  const heal = cut('replication');
   disableSynchronousStandbys(world);
   await scheduler.runFor(random.between(1_500, 2_500));
-  reconnect();
+  if (obstacle === 'short cut') reconnect();
   await scheduler.runFor(NOTICED_MS);
   node.crash();
+  // Reports that are still in transit must not arrive before the failover.
+  await scheduler.runFor(20_000);
+  if (obstacle === 'lasting cut') reconnect();
+  if (obstacle === 'pause') pause(null);
   heal();
-  await scheduler.runFor(random.between(20_000, 30_000));
+  await scheduler.runFor(random.between(10_000, 20_000));
   node.boot();
 }
 

@@ -123,6 +123,14 @@ describe('requesting promises from peers', () => {
 
   const ask = (...peers: readonly string[]): Promise<LeaseExtensionRoundResult> =>
     client.requestPromises(question, peers);
+
+  it('passes on the end of an override', async () => {
+    await peer('pg2', '127.0.0.2');
+    named('pg2', '127.0.0.2');
+    const overrideEnd = { timeline: 2, lsn: '0/3000060' };
+    await open().requestPromises({ ...question, overrideEnd }, ['pg2']);
+    expect(asked).to.deep.equal([{ ...question, to: 'pg2', overrideEnd }]);
+  });
   const askBut = (
     maySkip: number,
     ...peers: readonly string[]

@@ -38,6 +38,7 @@ import { type SigningKeys } from './signing';
 import { createSignedServer, type AuthenticatedRequest } from './signed-server';
 import { type EndpointAnnouncement, type EndpointNeighbors } from '../../core/endpoint/status';
 import { parseEndpointAnnouncement } from './endpoint-announcement';
+import { isLsn } from '../../core/postgres/lsn';
 import { type StreamedDumpRequest } from '../../core/backup/streamed-dump';
 
 export const LEASE_EXTENSION_API_PATH = '/v1/promise';
@@ -366,9 +367,12 @@ function parsePromiseRequest({
   to,
   term,
   forMs,
+  overrideEnd,
 }: Readonly<Record<string, unknown>>): LeaseExtensionRequest {
   if (isString(cluster) && isString(from) && isString(to) && isNumber(term) && isNumber(forMs)) {
-    return { cluster, from, to, term, forMs };
+    const { timeline, lsn } = (overrideEnd ?? {}) as Readonly<Record<string, unknown>>;
+    const hasEnd = isNumber(timeline) && isString(lsn) && isLsn(lsn);
+    return { cluster, from, to, term, forMs, ...(hasEnd && { overrideEnd: { timeline, lsn } }) };
   }
   throw invalidRequestError(
     'A promise request requires the fields `cluster`, `from`, `term` and `forMs`.',

@@ -1,4 +1,5 @@
 /** Lease extensions between servers, and the response of an operator that does not lead. */
+import type { WalPosition } from '../replication/types';
 
 /**
  * Asks a peer to refuse promotion for `forMs`. Sent to every peer by a primary that cannot reach an
@@ -11,6 +12,11 @@ export interface LeaseExtensionRequest {
   readonly to: string;
   readonly term: number;
   readonly forMs: number;
+  /**
+   * The end of the commits that an override of `synchronous_standby_names` let pass, while the
+   * standbys may lack them. The peer passes it on to the operator. Absent before 0.5.0.
+   */
+  readonly overrideEnd?: WalPosition;
 }
 
 export type LeaseExtensionResponse =

@@ -8,6 +8,7 @@ import type { DatabaseWarningsReport, LogicalSlotReport, LoginRotations } from '
 import type { Lsn } from '../postgres/lsn';
 import type { RestoreFeasibility, RestoreProgress, ScratchRestoreProgress } from '../restore/types';
 import type { VolumeLedger } from '../rollback/types';
+import type { WalPosition } from '../replication/types';
 import type { WorkerReport } from '../workers';
 import type { ArchiveReport, OffSiteReport } from './archive-report';
 import type { AssignedTask, LeaseContract } from './assignment';
@@ -104,6 +105,8 @@ export interface Report {
    * before 0.5.0.
    */
   readonly syncOverride?: SyncOverride;
+  /** The latest `LeaseExtensionRequest.overrideEnd` that this server received, with its term. */
+  readonly primaryOverrideEnd?: WalPosition & { readonly term: number };
   /**
    * The LSN from which the standby replayed WAL that its upstream never wrote, which makes its
    * reported LSNs unreliable. Absent if no such WAL was detected.

@@ -113,7 +113,7 @@ function findOverride(view: ClusterView): string | null {
 
 /** Returns an override that the primary has undone, but whose commits the standbys may still lack. */
 function findRestoredOverride({ primary, state }: ClusterView): string | null {
-  const override = primary?.report?.syncOverride;
+  const override = primary?.lastReport?.syncOverride;
   return override?.term === state.term ? override.syncNames : null;
 }
 
@@ -128,7 +128,7 @@ export const syncOverrideRules: readonly Rule[] = [
       const syncNames = findOverride(view);
       return syncNames === null
         ? null
-        : `synchronous_standby_names was changed to '${syncNames}' outside pgswarm, so the standbys may lack acknowledged commits. The primary restores the setting; to change it, edit replication.synchronous in the cluster file`;
+        : `synchronous_standby_names was changed to '${syncNames}' outside pgswarm, so the standbys may lack acknowledged commits. If the primary does not restore the setting, run: pgswarm restart ${view.state.cluster} ${view.state.primary ?? ''}`;
     },
     because: (message) => message,
     steps: (message, { state }) =>

@@ -13,6 +13,7 @@ import { isLeaseEnforced, maxUnreachablePeers } from '../../core/failover/contra
 import { computeLeaseTimings, HEARTBEAT_LATENCY_ALLOWANCE_MS } from '../../core/failover/lease';
 import { invalidatesLeaseExtensions } from '../../core/failover/lease-extension';
 import { type LeaseContract, type HeartbeatResponse } from '../../core/protocol';
+import { type WalPosition } from '../../core/replication/types';
 import { type Watchdog } from './watchdog';
 import { type InstanceIdentity } from '../local-state';
 import { type PeersPort, type PostgresPort } from '../ports';
@@ -24,6 +25,8 @@ export interface LeaseKeeperPorts {
   readonly peers: PeersPort;
   readonly log: Log;
   readonly isStorageShared: boolean;
+  /** Returns the value of `LeaseExtensionRequest.overrideEnd`, if there is one. */
+  readonly findOverrideEnd?: () => WalPosition | null;
   /** Called whenever the value of `mayStartPrimary` might have changed. */
   readonly onChange: () => void;
   /** Called when fencing begins. `message` is worded to follow the word "PostgreSQL". */
@@ -287,11 +290,13 @@ export class LeaseKeeper {
     const askedAtMs = elapsedMs();
     this.#requestedAtMs = askedAtMs;
     this.#nextRequestAtMs = askedAtMs + ASK_AGAIN_MS;
+    const overrideEnd = this.#ports.findOverrideEnd?.() ?? null;
     const request = {
       cluster: identity.cluster,
       from: identity.server,
       term,
       forMs: contract.ttlMs,
+      ...(overrideEnd === null ? {} : { overrideEnd }),
     };
     try {
       const skipped = maxUnreachablePeers(contract);

@@ -35,13 +35,15 @@ export async function preserveDivergedWal(
     own.hasLostWal === true
       ? await refillEmptiedWal({ ...source, store }, ({ timeline }) => timeline === own.timeline)
       : null;
+  const { syncOverride, primaryTerm } = state.values.markers;
   const divergence = await saveDivergedWal({
     volume: environment.dataVolume,
     own: { ...own, hasLostWal },
     fork,
     source,
     term: getDivergedTerm(context),
-    syncOverride: state.values.markers.syncOverride,
+    // A clone inherits the marker, but has acknowledged nothing.
+    syncOverride: syncOverride?.term === primaryTerm ? syncOverride : undefined,
     now: new Date(),
   }).finally(async () => {
     // pg_rewind must not take this segment for all WAL since the fork.

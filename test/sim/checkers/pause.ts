@@ -1,4 +1,4 @@
-/** S6: the operator takes no steps on a paused cluster. */
+/** S6: the operator takes no steps on a paused cluster, except to withdraw a broken guarantee. */
 import { type ClusterState } from '../../../src/core/state';
 import { type WorldEvent } from '../world/journal';
 import { type Checker } from './checker';
@@ -10,6 +10,7 @@ export class Paused implements Checker {
     if (happening.kind === 'decided') {
       const { situation, decision } = happening;
       if (situation.state?.paused == null || decision.steps.length === 0) return null;
+      if (decision.rule === 'sync-overridden') return null;
       return `${decision.rule} has steps although the cluster is paused`;
     }
     if (happening.kind !== 'state') return null;
