@@ -114,10 +114,12 @@ describe('the endpoint of a pair', function () {
       for (const server of ['pg1', 'pg2']) {
         const pids = "select pid from pg_stat_activity where application_name = 'pgswarm'";
         const list = (await deployment.asSuperuser(CLUSTER, server, pids)).replaceAll('\n', ' ');
+        // The list can include a short-lived session that has already ended.
+        const stop = `for pid in ${list}; do kill -STOP $pid && stopped="$stopped $pid"; done`;
         await deployment.inside(`pgswarm-orders-${server}`, [
           'sh',
           '-c',
-          `kill -STOP ${list}; sleep 3.5; kill -CONT ${list}`,
+          `${stop}; sleep 3.5; kill -CONT \${stopped:?no session was stopped}`,
         ]);
         await deployment.ready(CLUSTER, 'pg1');
       }
