@@ -157,6 +157,18 @@ describe('a rejoining server', function () {
     expect(leader.last(old)?.syncOverride).to.equal(undefined);
   });
 
+  it('ignores an override that the server inherited from the primary of an earlier term', async () => {
+    const term = leader.last(primary)!.obeys!.term;
+    const old = await crashWithLosses(1, {
+      afterCrash: async (name) => {
+        writeFileSync(join(dataOf(name), 'pgswarm-sync-override'), `${term - 1}\n`);
+        await restart(name);
+      },
+    });
+    await comesBack(old, 'rewind, crashed');
+    expect(divergenceOf(old)).to.include({ term }).and.not.to.have.property('wasSyncOverridden');
+  });
+
   it('still reports the data loss after the instance manager restarts', async () => {
     const name = other(primary);
     const before = leader.last(name)?.divergence;

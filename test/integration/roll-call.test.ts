@@ -3,28 +3,21 @@
  * further commits. The old primary keeps writing throughout, as it would if Swarm had wrongly
  * reported its exit.
  */
-import { randomBytes } from 'node:crypto';
-import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { expect } from 'chai';
 import { compareLsn, type Lsn } from '../../src/core/postgres/lsn';
 import { lagBytes } from '../support/wal-distance';
-import { slotName } from '../../src/core/names';
 import { type Assignment, type Report, type AssignedTask } from '../../src/core/protocol';
 import { eventually } from '../support/eventually';
-import { FakeLeader } from './support/fake-leader';
-import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
+import { type FakeLeader } from './support/fake-leader';
+import { type InstanceProcess } from './support/instance-process';
+import { primaryWith } from './support/assignments';
 import { isPrimary, isStreaming } from './support/reports';
-import { primaryWith, settingsWith } from './support/assignments';
+import { useSynchronousPair } from './support/synchronous-pair';
 
-const CLUSTER = 'orders';
 const PAGE_BYTES = 8192;
 const LAST_CALL = { leaveUpstream: true, reportEveryMs: 250, ttlMs: 1000 } as const;
 
 describe('a standby that answers a roll call', () => {
-  const binDirectory = findBinDirectory();
-  let root = '';
   let leader: FakeLeader;
   let pg1: InstanceProcess;
   let pg2: InstanceProcess;
@@ -47,49 +40,9 @@ describe('a standby that answers a roll call', () => {
     return await pg1.sql('select pg_current_wal_flush_lsn()');
   };
 
-  before(async function () {
-    if (binDirectory === null || runAs() === null) {
-      console.log('    skipped: needs PostgreSQL under /usr/lib/postgresql and the user postgres');
-      this.skip();
-    }
-    root = mkdtempSync(join(tmpdir(), 'pgswarm-roll-call-'));
-    chmodSync(root, 0o755);
-    leader = new FakeLeader(CLUSTER, randomBytes(32), settingsWith());
-    const leaderPort = await leader.listen();
-    const { key } = leader;
-    [pg1, pg2] = ['pg1', 'pg2'].map(
-      (server) =>
-        new InstanceProcess({ root, cluster: CLUSTER, server, key, leaderPort, binDirectory }),
-    ) as [InstanceProcess, InstanceProcess];
-    await Promise.all([pg1.start(), pg2.start()]);
-    leader.assign('pg1', { kind: 'initialise', volumeId: 'v1' });
-    const { report } = await leader.until('pg1', ({ volume }) => volume.kind === 'tagged');
-    if (report.volume.kind !== 'tagged') throw new Error('the volume was not initialised');
-    const { systemIdentifier } = report.volume.tag;
-    const sync = { number: 1, names: ['pg2'] };
-    const slots = [slotName('pg2')];
-    leader.assign('pg1', primaryWith({ slots }));
-    await leader.until('pg1', isPrimary);
-    const upstream = {
-      ...{ server: 'pg1', host: '127.0.0.1', port: pg1.port },
-      ...{ slot: slotName('pg2'), systemIdentifier },
-    };
-    leader.assign('pg2', { kind: 'clone', volumeId: 'v2', from: upstream });
-    await leader.until('pg2', ({ volume }) => volume.kind === 'tagged');
-    standby = { kind: 'standby', upstream, slots: [], sync: null, restartFor: null };
-    leader.assign('pg2', standby);
-    await leader.until('pg2', isStreaming);
-    leader.assign('pg1', primaryWith({ slots, sync }));
-    const names = 'show synchronous_standby_names';
-    await eventually(async () => expect(await pg1.sql(names)).to.include('pg2'));
+  useSynchronousPair(async (pair) => {
+    ({ leader, pg1, pg2, standby } = pair);
     await pg1.sql('create table numbers (n int primary key); insert into numbers values (0)');
-  });
-
-  after(async () => {
-    if (root === '') return;
-    for (const each of [pg1, pg2]) await each.die();
-    leader.close();
-    rmSync(root, { recursive: true, force: true });
   });
 
   it('stops streaming and reports the same LSN despite further writes', async () => {

@@ -1,19 +1,12 @@
 /** A user disables synchronous replication by editing the primary's configuration files. */
-import { randomBytes } from 'node:crypto';
-import { appendFileSync, chmodSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { slotName } from '../../src/core/names';
-import { type Report, type AssignedTask } from '../../src/core/protocol';
-import { FakeLeader } from './support/fake-leader';
-import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
-import { isPrimary, isStreaming } from './support/reports';
-import { primaryWith, settingsWith } from './support/assignments';
-
-const CLUSTER = 'orders';
-const sync = { number: 1, names: ['pg2'] };
-const slots = [slotName('pg2')];
+import { type Report } from '../../src/core/protocol';
+import { type FakeLeader } from './support/fake-leader';
+import { type InstanceProcess } from './support/instance-process';
+import { slots, sync, useSynchronousPair } from './support/synchronous-pair';
+import { primaryWith } from './support/assignments';
 
 const hasNames =
   (names: string) =>
@@ -24,8 +17,6 @@ const isMarked = (report: Report): boolean => isRestored(report) && 'syncOverrid
 const isCleared = (report: Report): boolean => isRestored(report) && !isMarked(report);
 
 describe('an edit of synchronous_standby_names', () => {
-  const binDirectory = findBinDirectory();
-  let root = '';
   let leader: FakeLeader;
   let pg1: InstanceProcess;
   let pg2: InstanceProcess;
@@ -35,52 +26,9 @@ describe('an edit of synchronous_standby_names', () => {
     await pg1.sql('select pg_reload_conf()');
   }
 
-  before(async function () {
-    if (binDirectory === null || runAs() === null) {
-      console.log('    skipped: needs PostgreSQL under /usr/lib/postgresql and the user postgres');
-      this.skip();
-    }
-    root = mkdtempSync(join(tmpdir(), 'pgswarm-override-'));
-    chmodSync(root, 0o755);
-    leader = new FakeLeader(CLUSTER, randomBytes(32), settingsWith());
-    const leaderPort = await leader.listen();
-    const { key } = leader;
-    [pg1, pg2] = ['pg1', 'pg2'].map(
-      (server) =>
-        new InstanceProcess({ root, cluster: CLUSTER, server, key, leaderPort, binDirectory }),
-    ) as [InstanceProcess, InstanceProcess];
-    await Promise.all([pg1.start(), pg2.start()]);
-    leader.assign('pg1', { kind: 'initialise', volumeId: 'v1' });
-    const { report } = await leader.until('pg1', ({ volume }) => volume.kind === 'tagged');
-    if (report.volume.kind !== 'tagged') throw new Error('the volume was not initialised');
-    const { systemIdentifier } = report.volume.tag;
-    leader.assign('pg1', primaryWith({ slots }));
-    await leader.until('pg1', isPrimary);
-    const upstream = {
-      ...{ server: 'pg1', host: '127.0.0.1', port: pg1.port },
-      ...{ slot: slotName('pg2'), systemIdentifier },
-    };
-    leader.assign('pg2', { kind: 'clone', volumeId: 'v2', from: upstream });
-    await leader.until('pg2', ({ volume }) => volume.kind === 'tagged');
-    const standby: AssignedTask = {
-      kind: 'standby',
-      upstream,
-      slots: [],
-      sync: null,
-      restartFor: null,
-    };
-    leader.assign('pg2', standby);
-    await leader.until('pg2', isStreaming);
-    leader.assign('pg1', primaryWith({ slots, sync }));
-    await leader.until('pg1', isRestored);
+  useSynchronousPair(async (pair) => {
+    ({ leader, pg1, pg2 } = pair);
     await pg1.sql('create table numbers (n int)');
-  });
-
-  after(async () => {
-    if (root === '') return;
-    for (const each of [pg1, pg2]) await each.die();
-    leader.close();
-    rmSync(root, { recursive: true, force: true });
   });
 
   it('is not suspected when the operator changes the setting', async () => {

@@ -4,6 +4,7 @@
  * decide. sync.test.ts covers the safety of the transitions.
  */
 import { expect } from 'chai';
+import { simulateInstances } from '../../src/core/model';
 import { type PrimaryReport, type SyncStandbySet } from '../../src/core/protocol';
 import { synchronousReplicationRules, syncOverrideRules } from '../../src/core/rules/synchronous';
 import {
@@ -511,5 +512,14 @@ describe('the initial synchronous set of a new primary', () => {
   it('includes all standbys if none is running and durability is required', () => {
     const situation = withReport(withSynchronous(on, REQUIRED), 'pg3', null);
     expect(change('failover', situation)).to.deep.equal(begins('pg1', 'pg3'));
+  });
+});
+
+describe('a plan while the primary reports an override', () => {
+  it('expects the primary to clear the marker', () => {
+    const syncOverride = { term: stateOf(on).term, syncNames: '' };
+    const { situation } = simulateInstances(withReport(on, 'pg1', { syncOverride }));
+    const { primary } = buildClusterView(situation, stateOf(situation));
+    expect(primary?.report).to.include({ server: 'pg1' }).and.not.to.have.property('syncOverride');
   });
 });

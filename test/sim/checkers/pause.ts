@@ -1,5 +1,8 @@
 /** S6: the operator takes no steps on a paused cluster, except to withdraw a broken guarantee. */
+import { isDeepStrictEqual } from 'node:util';
+import { initialSyncState } from '../../../src/core/replication/sync';
 import { type ClusterState } from '../../../src/core/state';
+import { type ReconcileStep } from '../../../src/core/steps';
 import { type WorldEvent } from '../world/journal';
 import { type Checker } from './checker';
 
@@ -10,7 +13,8 @@ export class Paused implements Checker {
     if (happening.kind === 'decided') {
       const { situation, decision } = happening;
       if (situation.state?.paused == null || decision.steps.length === 0) return null;
-      if (decision.rule === 'sync-overridden') return null;
+      const { state } = situation;
+      if (decision.steps.every((step) => onlyWithdrawsGuarantee(step, state))) return null;
       return `${decision.rule} has steps although the cluster is paused`;
     }
     if (happening.kind !== 'state') return null;
@@ -20,6 +24,15 @@ export class Paused implements Checker {
       ? null
       : `the role changed although the cluster is paused: ${roleOf(before)} became ${roleOf(after)}`;
   }
+}
+
+function onlyWithdrawsGuarantee(step: ReconcileStep, before: ClusterState): boolean {
+  if (step.kind !== 'record') return false;
+  // Every write of the record also logs an event, and may advance the revision.
+  const { events, lineage } = step.next;
+  const sync = initialSyncState(before.sync.wanted);
+  const expected = { ...before, events, ...(lineage && { lineage }), sync };
+  return !isDeepStrictEqual(sync, before.sync) && isDeepStrictEqual(step.next, expected);
 }
 
 const roleOf = ({ term, primary, change }: ClusterState): string =>
