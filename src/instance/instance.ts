@@ -246,11 +246,11 @@ export class Instance {
         ...answer,
       });
     }
+    // A server that has just restarted refuses the extension, but can still become a candidate.
+    if (request.overrideEnd !== undefined && request.cluster === identity.cluster) {
+      this.#ledger.recordOverrideEnd({ ...request.overrideEnd, term: request.term });
+    }
     if (answer.promised) {
-      const { overrideEnd, term } = request;
-      if (overrideEnd !== undefined) {
-        this.#state.set({ primaryOverrideEnd: { ...overrideEnd, term } });
-      }
       const isFirst = this.#promisedUntilMs === null || this.#promisedUntilMs < performance.now();
       if (isFirst) {
         log.info(

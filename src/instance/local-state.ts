@@ -114,7 +114,6 @@ interface LocalStateValues {
   readonly syncApplied: string | null;
   /** An LSN that follows every commit of `markers.syncOverride`, or null if none is known yet. */
   readonly overrideEndLsn: Lsn | null;
-  readonly primaryOverrideEnd: NonNullable<Report['primaryOverrideEnd']> | null;
   /** The slots in `synchronized_standby_slots`, or null if there are no logical subscribers. */
   readonly synchronizedSlots: readonly string[] | null;
   /** ID of a restore that reached the end of WAL before its recovery target. */
@@ -232,7 +231,6 @@ export class LocalState {
       rollCall: null,
       syncApplied: null,
       overrideEndLsn: null,
-      primaryOverrideEnd: null,
       synchronizedSlots: null,
       unreachedRestoreId: null,
       upgradeAttempt: null,
@@ -472,8 +470,7 @@ export class LocalState {
   snapshot(postgres: PostgresReport): Omit<Report, 'sequence'> {
     const { assignment, volume, busy, problem, checkpointedFor } = this.#values;
     const { restartedFor, isLeaving, divergence, heldBack, refused, contents } = this.#values;
-    const { isPasswordChanged, interruptions, synchronizedSlots, primaryOverrideEnd } =
-      this.#values;
+    const { isPasswordChanged, interruptions, synchronizedSlots } = this.#values;
     const { strayLsn, reclonedFor, losslessTerm, syncOverride } = this.#values.markers;
     const { through } = this.#values.upstream ?? {};
     const obeys =
@@ -513,7 +510,6 @@ export class LocalState {
       divergence,
       ...(losslessTerm === undefined ? {} : { losslessTerm }),
       ...(syncOverride === undefined ? {} : { syncOverride }),
-      ...(primaryOverrideEnd === null ? {} : { primaryOverrideEnd }),
       ...this.#options.parts().reduce((all, part) => ({ ...all, ...part.report() }), IDLE),
       ...(contents === null ? {} : { contents }),
       ...(synchronizedSlots === null ? {} : { subscribersAwait: synchronizedSlots }),

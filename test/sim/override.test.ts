@@ -3,6 +3,7 @@ import sinon from 'sinon';
 import { LocalState } from '../../src/instance/local-state';
 import { planSyncStandbyUpdate } from '../../src/instance/next-action/maintenance-actions';
 import * as overrideModule from '../../src/instance/next-action/sync-override';
+import { LedgerKeeper } from '../../src/instance/rollback/ledger-keeper';
 import { FAMILIES } from './families';
 import { Random } from './kernel/random';
 import { OBSTACLES, overrideUnobserved } from './override';
@@ -46,15 +47,12 @@ describe('a failover after a user has disabled synchronous replication', () => {
     });
   }
 
-  for (const [obstacle, fields] of [
-    ['short cut', ['syncOverride', 'primaryOverrideEnd']],
-    ['lasting cut', ['primaryOverrideEnd']],
-  ] as const) {
-    it(`violates S3 if no server reports ${fields.join(' or ')} (${obstacle})`, async () => {
+  for (const obstacle of ['short cut', 'lasting cut', 'outage'] as const) {
+    it(`violates S3 if no server reports the edit (${obstacle})`, async () => {
+      sinon.stub(LedgerKeeper.prototype, 'recordOverrideEnd');
       const stub = sinon.stub(LocalState.prototype, 'report');
       stub.callsFake(function (this: LocalState, postgres) {
-        const report = stub.wrappedMethod.call(this, postgres);
-        for (const field of fields) Reflect.deleteProperty(report, field);
+        const { syncOverride: _, ...report } = stub.wrappedMethod.call(this, postgres);
         return report;
       });
       expect((await runUnobserved(1, obstacle))?.invariant).to.equal('S3');

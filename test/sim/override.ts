@@ -6,6 +6,8 @@ import { type World } from './world/world';
 
 /** The instance manager learns of the change only when it polls PostgreSQL. */
 const NOTICED_MS = 5_000;
+/** Long enough for restarted nodes to elect an operator leader and attempt a failover. */
+const RESTARTED_MS = 90_000;
 
 export async function overrideSynchronousStandbys(world: World, random: Random): Promise<void> {
   const { scheduler, state } = world;
@@ -14,8 +16,11 @@ export async function overrideSynchronousStandbys(world: World, random: Random):
   await losePrimary(world, random);
 }
 
-/** How the operator is kept from acting on an override, and for how long. */
-export const OBSTACLES = ['short cut', 'lasting cut', 'pause'] as const;
+/**
+ * How the operator is kept from acting on an override, and for how long. An outage is a lasting cut
+ * during which every node loses power.
+ */
+export const OBSTACLES = ['short cut', 'lasting cut', 'outage', 'pause'] as const;
 
 /** The standbys miss the commits of the override, and the operator cannot react to it at once. */
 export async function overrideUnobserved(
@@ -36,13 +41,17 @@ export async function overrideUnobserved(
   await scheduler.runFor(random.between(1_500, 2_500));
   if (obstacle === 'short cut') reconnect();
   await scheduler.runFor(NOTICED_MS);
-  node.crash();
+  const failed = obstacle === 'outage' ? world.nodes : [node];
+  for (const each of failed) each.crash();
   // Reports that are still in transit must not arrive before the failover.
   await scheduler.runFor(20_000);
-  if (obstacle === 'lasting cut') reconnect();
+  for (const each of failed) if (each !== node) each.boot();
+  if (obstacle === 'lasting cut' || obstacle === 'outage') reconnect();
   if (obstacle === 'pause') pause(null);
   heal();
-  await scheduler.runFor(random.between(10_000, 20_000));
+  await scheduler.runFor(
+    random.between(10_000, 20_000) + (obstacle === 'outage' ? RESTARTED_MS : 0),
+  );
   node.boot();
 }
 

@@ -8,7 +8,7 @@ import { findAssignment } from '../../src/core/assignment';
 import { decide } from '../../src/core/decide';
 import { stateRecordName } from '../../src/core/names';
 import { timelineHistoryDirectory } from '../../src/core/postgres/settings';
-import { type HeartbeatResponse } from '../../src/core/protocol';
+import { type Assignment, type HeartbeatResponse } from '../../src/core/protocol';
 import {
   appendProgressMarker,
   isProgressMarkerMissing,
@@ -369,6 +369,43 @@ describe("an instance manager's ledger", () => {
     }
     await new Promise(setImmediate);
     expect(written.map((each) => each.lineage)).to.deep.equal([lineage('a'), lineage('ab')]);
+  });
+
+  describe('with the end of an override', () => {
+    const response = responseFor('pg2');
+    const end = { term: response.assignment.term, timeline: 1, lsn: '0/5000' };
+    const accept = (keeper: LedgerKeeper, changes: Partial<Assignment> = {}): void =>
+      keeper.accept(
+        { ...response, assignment: { ...response.assignment, ...changes } },
+        stoppedReport('shut down'),
+        true,
+      );
+
+    it('keeps the furthest position, also after a heartbeat and a restart', () => {
+      const keeper = createKeeper({ lineage: lineage('a'), written: [] });
+      const earlierTerm = { ...end, term: end.term - 1, lsn: '0/9000' };
+      for (const each of [{ ...end, lsn: '0/3000' }, end, { ...end, lsn: '0/4000' }, earlierTerm]) {
+        keeper.recordOverrideEnd(each);
+      }
+      accept(keeper);
+      expect(createKeeper(keeper.report().ledger!).report().primaryOverrideEnd).to.deep.equal(end);
+    });
+
+    it('reports it without a ledger, and stores it once the server has data', () => {
+      const keeper = createKeeper(null);
+      keeper.recordOverrideEnd(end);
+      expect(keeper.report()).to.deep.equal({ primaryOverrideEnd: end });
+      accept(keeper);
+      expect(keeper.report().ledger?.overrideEnd).to.deep.equal(end);
+    });
+
+    it('forgets it in a later term, and when a user discards the data', () => {
+      for (const changes of [{ term: end.term + 1 }, { isDataDiscarded: true as const }]) {
+        const keeper = createKeeper({ lineage: lineage('a'), written: [], overrideEnd: end });
+        accept(keeper, changes);
+        expect(keeper.report()).not.to.have.property('primaryOverrideEnd');
+      }
+    });
   });
 
   it('tells the primary what a standby has received, unless its WAL is foreign', () => {

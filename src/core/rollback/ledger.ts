@@ -7,10 +7,10 @@
  * the reported value. If a standby has a value that the primary has no record of, the primary's
  * volume was rolled back.
  */
-import { type Position, along, positionAt } from '../postgres/position';
+import { type Position, along, byTimelineThenLsn, positionAt } from '../postgres/position';
 import { hasReportGracePeriodElapsed, type ClusterView } from '../situation';
 import { containsTerm, latestTerm, getRecordTermHistory } from './lineage';
-import { type ProgressMarker, type ReplicatedProgressMarkers } from './types';
+import { type OverrideEnd, type ProgressMarker, type ReplicatedProgressMarkers } from './types';
 
 const MAX_MARKS = 8;
 
@@ -35,6 +35,13 @@ export function isProgressMarkerMissing(
   if (own !== undefined) return mark.tick > own.tick;
   const hasExpired = written.length >= MAX_MARKS && mark.tick < (written[0]?.tick ?? 0);
   return !hasExpired;
+}
+
+/** Requests can arrive out of order, and from the primary of an earlier term. */
+export function furthestOverrideEnd(known: OverrideEnd | undefined, end: OverrideEnd): OverrideEnd {
+  if (known === undefined) return end;
+  if (known.term !== end.term) return known.term > end.term ? known : end;
+  return byTimelineThenLsn(known, end) >= 0 ? known : end;
 }
 
 export function selectProgressMarkersToSend(

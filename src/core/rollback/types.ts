@@ -38,6 +38,11 @@ export interface ProgressMarker {
   readonly tick: number;
 }
 
+/** The end of the commits that passed while `synchronous_standby_names` was edited in a term. */
+export interface OverrideEnd extends WalPosition {
+  readonly term: number;
+}
+
 export interface VolumeLedger {
   readonly lineage: RecordTermHistory;
   /**
@@ -49,6 +54,8 @@ export interface VolumeLedger {
   readonly witnessed?: ProgressMarker;
   /** What the standbys had confirmed when this server last wrote a progress mark as primary. */
   readonly confirmed?: { readonly term: number; readonly lsns: ConfirmedLsns };
+  /** The furthest `LeaseExtensionRequest.overrideEnd` that this server received in the term. */
+  readonly overrideEnd?: OverrideEnd;
 }
 
 /**

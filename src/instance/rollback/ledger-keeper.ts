@@ -15,8 +15,16 @@ import {
   type PostgresReport,
   type Report,
 } from '../../core/protocol';
-import { appendProgressMarker, isProgressMarkerMissing } from '../../core/rollback/ledger';
-import { type ProgressMarker, type VolumeLedger } from '../../core/rollback/types';
+import {
+  appendProgressMarker,
+  furthestOverrideEnd,
+  isProgressMarkerMissing,
+} from '../../core/rollback/ledger';
+import {
+  type OverrideEnd,
+  type ProgressMarker,
+  type VolumeLedger,
+} from '../../core/rollback/types';
 import { checkRecordFreshness, latestTerm } from '../../core/rollback/lineage';
 import { type InstanceAction } from '../next-action/action';
 import { mergeConfirmedLsns, readConfirmedLsns } from '../../core/replication/confirmed';
@@ -69,6 +77,7 @@ export class LedgerKeeper {
   readonly #ports: LedgerKeeperPorts;
   #ledger: VolumeLedger | null;
   #stored: VolumeLedger | null;
+  #overrideEnd: OverrideEnd | undefined;
   #writing: Promise<void> | null = null;
   #retryAtMs = -Infinity;
   #marked: { readonly term: number; readonly lsn: Lsn; readonly atMs: number } | null = null;
@@ -80,6 +89,7 @@ export class LedgerKeeper {
     this.#ports = ports;
     this.#stored = ports.storage?.initial ?? null;
     this.#ledger = this.#stored;
+    this.#overrideEnd = this.#stored?.overrideEnd;
     if (this.#ledger?.witnessed === undefined) return;
     this.#blocked = OVERWRITING;
     this.#startTimer = setTimeout(() => this.#block(NONE), FIRST_RESPONSE_MS);
@@ -94,12 +104,21 @@ export class LedgerKeeper {
    * only once they are on disk, because losing a reported mark in a crash would look like a
    * rollback.
    */
-  report(): Pick<Report, 'ledger' | 'rolledBackInTerm'> {
+  report(): Pick<Report, 'ledger' | 'rolledBackInTerm' | 'primaryOverrideEnd'> {
     const written = this.#stored?.written ?? [];
     return {
       ...(this.#ledger === null ? {} : { ledger: { ...this.#ledger, written } }),
       ...(this.#rolledBackInTerm === null ? {} : { rolledBackInTerm: this.#rolledBackInTerm }),
+      ...(this.#overrideEnd === undefined ? {} : { primaryOverrideEnd: this.#overrideEnd }),
     };
+  }
+
+  /** Stores the position, because this server may restart before an operator can hear of it. */
+  recordOverrideEnd(end: OverrideEnd): void {
+    this.#overrideEnd = furthestOverrideEnd(this.#overrideEnd, end);
+    if (this.#ledger === null) return;
+    this.#ledger = { ...this.#ledger, overrideEnd: this.#overrideEnd };
+    this.#store(this.#ledger);
   }
 
   /** Returns why the assignment must be ignored, or null if it is consistent with the ledger. */
@@ -124,6 +143,7 @@ export class LedgerKeeper {
    */
   accept(response: HeartbeatResponse, postgres: PostgresReport, hasData: boolean): void {
     const { lineage, term } = response.assignment;
+    this.#expireOverrideEnd(response.assignment);
     if (lineage === undefined || !continuesWithData(response.assignment, hasData)) {
       this.#block(NONE);
       return;
@@ -144,6 +164,7 @@ export class LedgerKeeper {
       written,
       ...(witnessed === undefined ? {} : { witnessed }),
       ...(confirmed === undefined ? {} : { confirmed }),
+      ...(this.#overrideEnd === undefined ? {} : { overrideEnd: this.#overrideEnd }),
     };
     this.#store(this.#ledger);
     this.#block(isSuspect ? OVERWRITING : this.#actionsAwaitingMarks(response));
@@ -168,6 +189,12 @@ export class LedgerKeeper {
     return marks?.isIncomplete === true && this.#marked?.term !== assignment.term
       ? PRIMARY_START
       : NONE;
+  }
+
+  /** The data that a user keeps after a rollback may reuse the term of the discarded data. */
+  #expireOverrideEnd({ term, isDataDiscarded }: Assignment): void {
+    if (this.#overrideEnd === undefined) return;
+    if (this.#overrideEnd.term < term || isDataDiscarded === true) this.#overrideEnd = undefined;
   }
 
   #witnessedIn(lineage: VolumeLedger['lineage']): ProgressMarker | undefined {
