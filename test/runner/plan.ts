@@ -211,7 +211,7 @@ function everything(): readonly Part[] {
       e2e('story pair failover client tutorial cascade incidents'),
       [
         ...SWARM_ADAPTERS.map((name) => integrationJob(name, { hasSwarm: true })),
-        ...e2e('faults disks storage shared-storage endpoint proxy'),
+        ...e2e('faults disks storage shared-storage endpoint proxy override'),
       ],
     ]),
     swarms('swarm-operation', [
