@@ -17,7 +17,7 @@ import {
   type ScratchRestoreTask,
 } from './restore/types';
 import type { LeaseContract, WalDivergence, SyncStandbySet } from './protocol';
-import { type DetectedRollback, type TermHistory } from './rollback/types';
+import { type DetectedRollback, type OverrideNotice, type TermHistory } from './rollback/types';
 import { type ServerStorage, type ServerWithStorage } from './storage/types';
 import { type ImportTask } from './import/types';
 import {
@@ -105,6 +105,11 @@ export interface ClusterState {
   readonly contractHandshake?: ContractHandshake;
   readonly promotion?: PendingPromotion;
   readonly sync: SyncReplicationState;
+  /**
+   * The latest notice for which the guarantee was withdrawn, with the last revision before that.
+   * Standbys report a notice for the rest of its term.
+   */
+  readonly overrideNotice?: OverrideNotice & { readonly afterRevision: number };
   /**
    * The primary's WAL position, recorded when a standby was last seen lagging by more than
    * `failover.maxLag`, and periodically with synchronous replication.

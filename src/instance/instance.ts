@@ -127,7 +127,7 @@ export class Instance {
       peers,
       log,
       isStorageShared: options.isStorageShared ?? false,
-      findOverrideEnd: () => this.#state.findOverrideEnd(postgres.report),
+      findOverrideNotice: () => this.#state.findOverrideNotice(postgres.report),
       onChange: () => this.#changed(),
       onFence: (reason, message) => this.#state.interrupted(reason, message),
     });
@@ -247,8 +247,8 @@ export class Instance {
       });
     }
     // A server that has just restarted refuses the extension, but can still become a candidate.
-    if (request.overrideEnd !== undefined && request.cluster === identity.cluster) {
-      this.#ledger.recordOverrideEnd({ ...request.overrideEnd, term: request.term });
+    if (request.overrideNotice !== undefined && request.cluster === identity.cluster) {
+      this.#ledger.recordOverrideNotice({ ...request.overrideNotice, term: request.term });
     }
     if (answer.promised) {
       const isFirst = this.#promisedUntilMs === null || this.#promisedUntilMs < performance.now();

@@ -112,6 +112,7 @@ interface LocalStateValues {
   readonly rollCall: string | null;
   /** The value of `synchronous_standby_names` applied to the running server. */
   readonly syncApplied: string | null;
+  readonly syncAttempted: readonly string[];
   /** An LSN that follows every commit of `markers.syncOverride`, or null if none is known yet. */
   readonly overrideEndLsn: Lsn | null;
   /** The slots in `synchronized_standby_slots`, or null if there are no logical subscribers. */
@@ -230,6 +231,7 @@ export class LocalState {
       restartedFor: null,
       rollCall: null,
       syncApplied: null,
+      syncAttempted: [],
       overrideEndLsn: null,
       synchronizedSlots: null,
       unreachedRestoreId: null,
@@ -312,12 +314,12 @@ export class LocalState {
     return isDone ? null : { database, owner };
   }
 
-  /** Returns the end of the commits that an override let pass, while the standbys may lack them. */
-  findOverrideEnd(postgres: PostgresReport): WalPosition | null {
-    const { markers, assignment, overrideEndLsn } = this.#values;
+  /** Returns the current position while the standbys may lack commits that an override let pass. */
+  findOverrideNotice(postgres: PostgresReport): WalPosition | null {
+    const { markers, assignment } = this.#values;
     if (postgres.state !== 'primary' || markers.syncOverride === undefined) return null;
     if (markers.syncOverride.term !== assignment?.term) return null;
-    return { timeline: postgres.timeline, lsn: overrideEndLsn ?? postgres.lsn };
+    return { timeline: postgres.timeline, lsn: postgres.lsn };
   }
 
   /** Collects the state needed to choose the next action. */
@@ -355,6 +357,7 @@ export class LocalState {
       upgradeAttempt: this.#values.upgradeAttempt,
       ...permissions,
       syncApplied: this.#values.syncApplied,
+      syncAttempted: this.#values.syncAttempted,
       overrideEndLsn: this.#values.overrideEndLsn,
       restartedFor: this.#values.restartedFor,
       positions: this.#values.positions,

@@ -33,6 +33,7 @@ import {
   createDataDirectoryInstaller,
 } from './postgres/populate';
 import { type InstanceAction } from './next-action/action';
+import { listOwnSyncNames } from './next-action/sync-override';
 import { type ActionContext, type ActionDependencies } from './action-context';
 import { removeUnusedReservations, reserveTimelines } from './postgres/reserved-timelines';
 import { runUpstreamComparison } from './rejoin/compare';
@@ -317,15 +318,17 @@ async function setSync(
   { sync }: { readonly sync: SyncStandbySet | null },
 ): Promise<void> {
   const directory = dataDirectory(environment.dataVolume);
+  const names = renderSynchronousStandbyNames(sync);
   // The value is unknown after a failed attempt, which a manual edit may have caused.
   if (state.values.syncApplied === null) await discardConfigEdits(directory);
-  state.set({ syncApplied: null });
+  const syncAttempted = [...new Set([...listOwnSyncNames(state.values), names])];
+  state.set({ syncApplied: null, syncAttempted });
   await writeSyncStandbyConfig(directory, sync);
   await postgres.reload();
-  await postgres.waitForSetting('synchronous_standby_names', renderSynchronousStandbyNames(sync));
+  await postgres.waitForSetting('synchronous_standby_names', names);
   // An earlier observation would be mistaken for an override.
   if (postgres.report.state === 'primary') await postgres.refreshStatus();
-  state.set({ syncApplied: renderSynchronousStandbyNames(sync) });
+  state.set({ syncApplied: names });
 }
 
 async function noteSyncOverride(

@@ -8,6 +8,7 @@ import { formatClusterFile, REQUIRED } from './edited-cluster';
 const CLUSTER = 'override';
 const [PG1, PG2] = [`pgswarm-${CLUSTER}-pg1`, `pgswarm-${CLUSTER}-pg2`];
 const VOLUME = '/var/lib/pgswarm/data';
+const UNCONFIRMED = 'no standby has been confirmed to have all commits';
 const NOWHERE = 'node.labels.nowhere==true';
 
 describe('an edit of synchronous_standby_names on a Swarm without an operator', function () {
@@ -61,7 +62,7 @@ describe('an edit of synchronous_standby_names on a Swarm without an operator', 
       await commitOnPrimaryAlone();
       await eventually(async () => {
         const tag = await deployment.inside(PG2, ['cat', `${VOLUME}/pgswarm.json`]);
-        expect(JSON.parse(tag)).to.have.nested.property('ledger.overrideEnd');
+        expect(JSON.parse(tag)).to.have.nested.property('ledger.overrideNotice');
       });
       await deployment.lab.kill('n1');
       await eventually(() => deployment.docker(['node', 'ls']));
@@ -70,7 +71,7 @@ describe('an edit of synchronous_standby_names on a Swarm without an operator', 
     const { primary } = await deployment.until(
       CLUSTER,
       'a decision about pg2',
-      (status) => status.primary === 'pg2' || JSON.stringify(status).includes('lacks commits'),
+      (status) => status.primary === 'pg2' || JSON.stringify(status).includes(UNCONFIRMED),
     );
     expect(primary).not.to.equal('pg2');
     expect(await rowsOn('pg2')).to.equal('{1}');

@@ -8,6 +8,8 @@ import { type InstanceProcess } from './support/instance-process';
 import { slots, sync, useSynchronousPair } from './support/synchronous-pair';
 import { primaryWith } from './support/assignments';
 
+const EDIT = "synchronous_standby_names = ''\n";
+
 const hasNames =
   (names: string) =>
   ({ postgres }: Report): boolean =>
@@ -22,7 +24,7 @@ describe('an edit of synchronous_standby_names', () => {
   let pg2: InstanceProcess;
 
   async function override(file: string): Promise<void> {
-    appendFileSync(join(pg1.volume, 'pgdata', file), "synchronous_standby_names = ''\n");
+    appendFileSync(join(pg1.volume, 'pgdata', file), EDIT);
     await pg1.sql('select pg_reload_conf()');
   }
 
@@ -57,6 +59,14 @@ describe('an edit of synchronous_standby_names', () => {
     leader.assign('pg1', primaryWith({ slots, sync }));
     await leader.until('pg1', isCleared);
     expect(await pg1.sql('select sync_state from pg_stat_replication')).to.equal('quorum');
+  });
+
+  it("is reported if the operator's own change of the setting activates it", async () => {
+    appendFileSync(join(pg1.volume, 'pgdata/postgresql.auto.conf'), EDIT);
+    leader.assign('pg1', primaryWith({ slots, sync: { number: 1, names: ['pg2', 'pg3'] } }));
+    await leader.until('pg1', ({ syncOverride }) => syncOverride?.syncNames === '');
+    leader.assign('pg1', primaryWith({ slots, sync }));
+    await leader.until('pg1', isCleared);
   });
 
   it('is reported, also after a crash, until the standby has the commits that it let pass', async () => {

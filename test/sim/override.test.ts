@@ -6,7 +6,12 @@ import * as overrideModule from '../../src/instance/next-action/sync-override';
 import { LedgerKeeper } from '../../src/instance/rollback/ledger-keeper';
 import { FAMILIES } from './families';
 import { Random } from './kernel/random';
-import { OBSTACLES, overrideUnobserved } from './override';
+import {
+  OBSTACLES,
+  overrideBeforeTwoFailures,
+  overrideLastingly,
+  overrideUnobserved,
+} from './override';
 import { runSeed } from './run';
 
 const run = async (seed: number) =>
@@ -47,9 +52,26 @@ describe('a failover after a user has disabled synchronous replication', () => {
     });
   }
 
+  for (const [name, prelude, servers, mode] of [
+    ['the chosen standby fails too', overrideBeforeTwoFailures, 3, 'first'],
+    ['the primary cannot undo the edit', overrideLastingly, 2, 'any'],
+  ] as const) {
+    it(`loses no guaranteed commit if ${name}`, async () => {
+      for (const seed of [1, 2, 3, 4]) {
+        const { violation } = await runSeed(seed, {
+          ...{ servers, trace: null, ttlMs: 5000, faults: [], faultsMs: 0 },
+          nodes: ['n1', 'n2', 'n3', 'n4', 'n5'],
+          synchronous: { mode, number: 1, durability: 'required' },
+          prelude: async (world) => await prelude(world, new Random(seed)),
+        });
+        expect(violation, `seed ${seed}: ${violation?.invariant}`).to.equal(null);
+      }
+    });
+  }
+
   for (const obstacle of ['short cut', 'lasting cut', 'outage'] as const) {
     it(`violates S3 if no server reports the edit (${obstacle})`, async () => {
-      sinon.stub(LedgerKeeper.prototype, 'recordOverrideEnd');
+      sinon.stub(LedgerKeeper.prototype, 'recordOverrideNotice');
       const stub = sinon.stub(LocalState.prototype, 'report');
       stub.callsFake(function (this: LocalState, postgres) {
         const { syncOverride: _, ...report } = stub.wrappedMethod.call(this, postgres);

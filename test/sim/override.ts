@@ -55,6 +55,56 @@ export async function overrideUnobserved(
   node.boot();
 }
 
+/**
+ * Only the synchronous standby misses the commits of the override. If the operator chooses the other
+ * standby, that one fails before its promotion.
+ */
+export async function overrideBeforeTwoFailures(world: World, random: Random): Promise<void> {
+  const { scheduler, network } = world;
+  await scheduler.runFor(random.between(8_000, 9_000));
+  const { primary, sync, term } = world.state!;
+  const { node } = world.server(primary!)!;
+  const lagging = world.server(sync.guaranteed!.names[0]!)!.node;
+  const reconnect = network.cut({ channels: ['control'], from: node.name, to: null });
+  const heal = network.cut({ channels: ['replication'], from: node.name, to: lagging.name });
+  disableSynchronousStandbys(world);
+  await scheduler.runFor(NOTICED_MS + random.between(1_500, 2_500));
+  node.crash();
+  for (let ms = 0; ms < 30_000 && world.state!.term === term; ms += 1) await scheduler.runFor(1);
+  const chosen = world.server(world.state!.primary!)!.node;
+  chosen.crash();
+  await scheduler.runFor(60_000);
+  reconnect();
+  heal();
+  node.boot();
+  chosen.boot();
+}
+
+/** The edit is in a file that pgswarm does not rewrite, so the standbys usually keep up with it. */
+export async function overrideLastingly(world: World, random: Random): Promise<void> {
+  const { scheduler, network } = world;
+  await scheduler.runFor(random.between(8_000, 9_000));
+  const { node, volume } = world.server(world.state!.primary!)!;
+  const cut = (channel: Channel) => network.cut({ channels: [channel], from: node.name, to: null });
+  const reconnect = cut('control');
+  const { postgres } = volume;
+  const reload = postgres.reload.bind(postgres);
+  postgres.reload = () => {
+    postgres.data!.sync = null;
+    reload();
+  };
+  disableSynchronousStandbys(world);
+  await scheduler.runFor(30_000);
+  const heal = cut('replication');
+  await scheduler.runFor(300);
+  node.crash();
+  postgres.reload = reload;
+  await scheduler.runFor(40_000);
+  reconnect();
+  heal();
+  node.boot();
+}
+
 function disableSynchronousStandbys(world: World): void {
   const { volume } = world.server(world.state!.primary!)!;
   world.trace('user', () => "set synchronous_standby_names = ''");

@@ -114,6 +114,7 @@ const facts = (changes: Partial<LocalServerState>): LocalServerState => ({
   mayStartPrimary: true,
   mayPromote: true,
   syncApplied: '',
+  syncAttempted: [],
   overrideEndLsn: null,
   restartedFor: null,
   positions: {},

@@ -127,9 +127,9 @@ describe('requesting promises from peers', () => {
   it('passes on the end of an override', async () => {
     await peer('pg2', '127.0.0.2');
     named('pg2', '127.0.0.2');
-    const overrideEnd = { timeline: 2, lsn: '0/3000060' };
-    await open().requestPromises({ ...question, overrideEnd }, ['pg2']);
-    expect(asked).to.deep.equal([{ ...question, to: 'pg2', overrideEnd }]);
+    const overrideNotice = { timeline: 2, lsn: '0/3000060' };
+    await open().requestPromises({ ...question, overrideNotice }, ['pg2']);
+    expect(asked).to.deep.equal([{ ...question, to: 'pg2', overrideNotice }]);
   });
   const askBut = (
     maySkip: number,

@@ -371,7 +371,7 @@ describe("an instance manager's ledger", () => {
     expect(written.map((each) => each.lineage)).to.deep.equal([lineage('a'), lineage('ab')]);
   });
 
-  describe('with the end of an override', () => {
+  describe('with the notice of an override', () => {
     const response = responseFor('pg2');
     const end = { term: response.assignment.term, timeline: 1, lsn: '0/5000' };
     const accept = (keeper: LedgerKeeper, changes: Partial<Assignment> = {}): void =>
@@ -381,29 +381,31 @@ describe("an instance manager's ledger", () => {
         true,
       );
 
-    it('keeps the furthest position, also after a heartbeat and a restart', () => {
+    it('keeps the latest notice, also after a heartbeat and a restart', () => {
       const keeper = createKeeper({ lineage: lineage('a'), written: [] });
       const earlierTerm = { ...end, term: end.term - 1, lsn: '0/9000' };
       for (const each of [{ ...end, lsn: '0/3000' }, end, { ...end, lsn: '0/4000' }, earlierTerm]) {
-        keeper.recordOverrideEnd(each);
+        keeper.recordOverrideNotice(each);
       }
       accept(keeper);
-      expect(createKeeper(keeper.report().ledger!).report().primaryOverrideEnd).to.deep.equal(end);
+      expect(createKeeper(keeper.report().ledger!).report().primaryOverrideNotice).to.deep.equal(
+        end,
+      );
     });
 
     it('reports it without a ledger, and stores it once the server has data', () => {
       const keeper = createKeeper(null);
-      keeper.recordOverrideEnd(end);
-      expect(keeper.report()).to.deep.equal({ primaryOverrideEnd: end });
+      keeper.recordOverrideNotice(end);
+      expect(keeper.report()).to.deep.equal({ primaryOverrideNotice: end });
       accept(keeper);
-      expect(keeper.report().ledger?.overrideEnd).to.deep.equal(end);
+      expect(keeper.report().ledger?.overrideNotice).to.deep.equal(end);
     });
 
     it('forgets it in a later term, and when a user discards the data', () => {
       for (const changes of [{ term: end.term + 1 }, { isDataDiscarded: true as const }]) {
-        const keeper = createKeeper({ lineage: lineage('a'), written: [], overrideEnd: end });
+        const keeper = createKeeper({ lineage: lineage('a'), written: [], overrideNotice: end });
         accept(keeper, changes);
-        expect(keeper.report()).not.to.have.property('primaryOverrideEnd');
+        expect(keeper.report()).not.to.have.property('primaryOverrideNotice');
       }
     });
   });

@@ -148,6 +148,48 @@ const CASES: readonly Case[] = [
     rule: 'sync-overridden',
     sync: begun,
   },
+  ...(
+    [
+      ['a standby passes on the notice of an override', {}, 'sync-overridden'],
+      [
+        'the guarantee was withdrawn for an earlier notice',
+        { lsn: '0/2000000' },
+        'sync-overridden',
+      ],
+      ['the guarantee was withdrawn for this notice, and is in force again', { lsn: LSN }, null],
+    ] as const
+  ).map(([name, known, rule]) => {
+    const notice = { term: stateOf(on).term, timeline: 1, lsn: LSN };
+    const situation =
+      'lsn' in known
+        ? withState(on, { overrideNotice: { ...notice, ...known, afterRevision: 0 } })
+        : on;
+    return {
+      name,
+      situation: withReport(situation, 'pg3', { primaryOverrideNotice: notice }),
+      rule,
+      ...(rule && { sync: begun }),
+    };
+  }),
+  ...(
+    [
+      ['no barrier is recorded from a report that may predate a notice', 7, 'sync-changing'],
+      ['the barrier is recorded once the primary has seen the withdrawal', 8, 'sync-barrier'],
+    ] as const
+  ).map(([name, revision, rule]) => {
+    const overrideNotice = { term: stateOf(on).term, timeline: 1, lsn: LSN, afterRevision: 7 };
+    const ledger = { lineage: { recordId: 'a', revision, terms: [] }, written: [] };
+    const situation = withState(inForce(asked, begun), { overrideNotice });
+    const recorded = rule === 'sync-barrier' && { sync: { ...begun, barrier: LSN } };
+    return { name, situation: withReport(situation, 'pg1', { ledger }), rule, ...recorded };
+  }),
+  {
+    name: 'a standby passes on the notice of an earlier term',
+    situation: withReport(on, 'pg3', {
+      primaryOverrideNotice: { term: stateOf(on).term - 1, timeline: 1, lsn: LSN },
+    }),
+    rule: null,
+  },
   {
     name: 'no barrier is recorded while the primary reports an override',
     situation: withReport(inForce(asked, begun), 'pg1', {

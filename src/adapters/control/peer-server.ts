@@ -367,12 +367,12 @@ function parsePromiseRequest({
   to,
   term,
   forMs,
-  overrideEnd,
+  overrideNotice,
 }: Readonly<Record<string, unknown>>): LeaseExtensionRequest {
   if (isString(cluster) && isString(from) && isString(to) && isNumber(term) && isNumber(forMs)) {
-    const { timeline, lsn } = (overrideEnd ?? {}) as Readonly<Record<string, unknown>>;
+    const { timeline, lsn } = (overrideNotice ?? {}) as Readonly<Record<string, unknown>>;
     const hasEnd = isNumber(timeline) && isString(lsn) && isLsn(lsn);
-    return { cluster, from, to, term, forMs, ...(hasEnd && { overrideEnd: { timeline, lsn } }) };
+    return { cluster, from, to, term, forMs, ...(hasEnd && { overrideNotice: { timeline, lsn } }) };
   }
   throw invalidRequestError(
     'A promise request requires the fields `cluster`, `from`, `term` and `forMs`.',

@@ -85,19 +85,6 @@ const BEFORE_CUTOVER =
 const BEHIND_SUBSCRIBERS =
   'the standby stopped streaming before the failover, so logical subscribers may be ahead of it and would miss changes if it were promoted';
 
-const BEFORE_OVERRIDE_END =
-  'the standby lacks commits that the primary may have acknowledged while synchronous_standby_names was changed outside pgswarm';
-
-/** A primary that cannot reach the operator tells its peers of an override instead. */
-const lacksOverriddenCommits = (position: Position, { servers, state }: ClusterView): boolean =>
-  servers.some(({ lastReport }) => {
-    const end = lastReport?.primaryOverrideEnd;
-    if (end?.term !== state.term) return false;
-    // Within a term, a later timeline begins at the end of the primary's own WAL.
-    const unknown = position.timeline > end.timeline;
-    return !hasReached(position, end, { diverged: false, unknown });
-  });
-
 /** Why promoting this candidate could lose more data than is allowed; null if it is acceptable. */
 export function checkDataLoss(
   candidate: FailoverCandidate,
@@ -127,7 +114,6 @@ export function checkDataLoss(
   if (isAsynchronous && holders === null) {
     return checkAsynchronousLoss(candidate, view);
   }
-  if (lacksOverriddenCommits(position, view)) return BEFORE_OVERRIDE_END;
   const quorum = checkFailoverQuorum(
     holders,
     standbys.map((other) => other.server.name),

@@ -13,10 +13,11 @@ export interface LeaseExtensionRequest {
   readonly term: number;
   readonly forMs: number;
   /**
-   * The end of the commits that an override of `synchronous_standby_names` let pass, while the
-   * standbys may lack them. The peer passes it on to the operator. Absent before 0.5.0.
+   * The primary's position, sent while the standbys may lack commits that an override of
+   * `synchronous_standby_names` let pass. The peer passes it on to the operator. Absent before
+   * 0.5.0.
    */
-  readonly overrideEnd?: WalPosition;
+  readonly overrideNotice?: WalPosition;
 }
 
 export type LeaseExtensionResponse =

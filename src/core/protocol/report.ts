@@ -7,7 +7,7 @@ import type { MajorUpgradeReport } from '../major-upgrade/protocol';
 import type { DatabaseWarningsReport, LogicalSlotReport, LoginRotations } from '../postgres/types';
 import type { Lsn } from '../postgres/lsn';
 import type { RestoreFeasibility, RestoreProgress, ScratchRestoreProgress } from '../restore/types';
-import type { OverrideEnd, VolumeLedger } from '../rollback/types';
+import type { OverrideNotice, VolumeLedger } from '../rollback/types';
 import type { WorkerReport } from '../workers';
 import type { ArchiveReport, OffSiteReport } from './archive-report';
 import type { AssignedTask, LeaseContract } from './assignment';
@@ -104,8 +104,8 @@ export interface Report {
    * before 0.5.0.
    */
   readonly syncOverride?: SyncOverride;
-  /** The value of `VolumeLedger.overrideEnd`, which a server without a ledger also reports. */
-  readonly primaryOverrideEnd?: OverrideEnd;
+  /** The value of `VolumeLedger.overrideNotice`, which a server without a ledger also reports. */
+  readonly primaryOverrideNotice?: OverrideNotice;
   /**
    * The LSN from which the standby replayed WAL that its upstream never wrote, which makes its
    * reported LSNs unreliable. Absent if no such WAL was detected.

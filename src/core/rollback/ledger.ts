@@ -10,7 +10,7 @@
 import { type Position, along, byTimelineThenLsn, positionAt } from '../postgres/position';
 import { hasReportGracePeriodElapsed, type ClusterView } from '../situation';
 import { containsTerm, latestTerm, getRecordTermHistory } from './lineage';
-import { type OverrideEnd, type ProgressMarker, type ReplicatedProgressMarkers } from './types';
+import { type OverrideNotice, type ProgressMarker, type ReplicatedProgressMarkers } from './types';
 
 const MAX_MARKS = 8;
 
@@ -37,11 +37,14 @@ export function isProgressMarkerMissing(
   return !hasExpired;
 }
 
-/** Requests can arrive out of order, and from the primary of an earlier term. */
-export function furthestOverrideEnd(known: OverrideEnd | undefined, end: OverrideEnd): OverrideEnd {
-  if (known === undefined) return end;
-  if (known.term !== end.term) return known.term > end.term ? known : end;
-  return byTimelineThenLsn(known, end) >= 0 ? known : end;
+/** Notices can arrive out of order, and from the primary of an earlier term. */
+export function laterOverrideNotice(
+  known: OverrideNotice | undefined,
+  other: OverrideNotice,
+): OverrideNotice {
+  if (known === undefined) return other;
+  if (known.term !== other.term) return known.term > other.term ? known : other;
+  return byTimelineThenLsn(known, other) >= 0 ? known : other;
 }
 
 export function selectProgressMarkersToSend(

@@ -97,6 +97,7 @@ function isUnsafeToForget(before: ClusterState, next: ClusterState): boolean {
     JSON.stringify([
       state.sync.wanted,
       state.sync.guaranteed,
+      state.overrideNotice,
       state.contract,
       state.restore,
       state.load,

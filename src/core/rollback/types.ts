@@ -38,8 +38,11 @@ export interface ProgressMarker {
   readonly tick: number;
 }
 
-/** The end of the commits that passed while `synchronous_standby_names` was edited in a term. */
-export interface OverrideEnd extends WalPosition {
+/**
+ * A primary's notice to its peers that they may lack commits, because `synchronous_standby_names` was
+ * edited. The position is that of the primary at the time, and serves only to order the notices.
+ */
+export interface OverrideNotice extends WalPosition {
   readonly term: number;
 }
 
@@ -54,8 +57,8 @@ export interface VolumeLedger {
   readonly witnessed?: ProgressMarker;
   /** What the standbys had confirmed when this server last wrote a progress mark as primary. */
   readonly confirmed?: { readonly term: number; readonly lsns: ConfirmedLsns };
-  /** The furthest `LeaseExtensionRequest.overrideEnd` that this server received in the term. */
-  readonly overrideEnd?: OverrideEnd;
+  /** The latest `LeaseExtensionRequest.overrideNotice` that this server received in the term. */
+  readonly overrideNotice?: OverrideNotice;
 }
 
 /**

@@ -5,6 +5,9 @@
  */
 import { preferredUpstream } from '../replication/cascade';
 import { type PrimaryReport } from '../protocol';
+import { laterOverrideNotice } from '../rollback/ledger';
+import { getRecordTermHistory } from '../rollback/lineage';
+import { type OverrideNotice } from '../rollback/types';
 import { type ClusterView } from '../situation';
 import { type SyncReplicationSpec } from '../spec/spec';
 import { type ClusterState, type SyncReplicationState } from '../state';
@@ -69,9 +72,15 @@ function stepOf(view: ClusterView): SyncStep | null {
     }));
   const durability = { active: view.spec.replication.synchronous, declared: declaredOf(view) };
   // `sync-overridden` would withdraw a barrier for as long as the primary reports an override.
-  const observed =
-    findRestoredOverride(view) === null ? report : { ...report, isSyncInForce: false };
+  const isInDoubt = findRestoredOverride(view) !== null || mayPredateOverrideNotice(view);
+  const observed = isInDoubt ? { ...report, isSyncInForce: false } : report;
   return nextSyncStep(sync, raisedSyncSet(durability, candidates, sync.wanted), observed);
+}
+
+/** A primary that has just lost contact with the operator still has a fresh report, without the edit. */
+function mayPredateOverrideNotice({ primary, state }: ClusterView): boolean {
+  if (state.overrideNotice?.term !== state.term) return false;
+  return (primary?.report?.ledger?.lineage.revision ?? 0) <= state.overrideNotice.afterRevision;
 }
 
 const declaredOf = ({ situation }: ClusterView): SyncReplicationSpec | null =>
@@ -117,6 +126,28 @@ function findRestoredOverride({ primary, state }: ClusterView): string | null {
   return override?.term === state.term ? override.syncNames : null;
 }
 
+/**
+ * Returns the notice that a primary gave its peers while it could not reach the operator, unless the
+ * guarantee has already been withdrawn for it.
+ */
+function findNewOverrideNotice({ servers, state }: ClusterView): OverrideNotice | undefined {
+  if (getAssumedSyncSet(state.sync) === null) return undefined;
+  const known = state.overrideNotice?.term === state.term ? state.overrideNotice : undefined;
+  const latest = servers
+    .flatMap(({ lastReport }) => lastReport?.primaryOverrideNotice ?? [])
+    .filter(({ term }) => term === state.term)
+    .reduce(laterOverrideNotice, known);
+  return latest === known ? undefined : latest;
+}
+
+function describeOverride(view: ClusterView): string | null {
+  const { cluster, primary } = view.state;
+  const syncNames = findOverride(view);
+  if (syncNames === null && findNewOverrideNotice(view) === undefined) return null;
+  const value = syncNames === null ? '' : ` to '${syncNames}'`;
+  return `synchronous_standby_names was changed${value} outside pgswarm, so the standbys may lack acknowledged commits. If the primary does not restore the setting, run: pgswarm restart ${cluster} ${primary ?? ''}`;
+}
+
 /** These rules precede the failover rules, which rely on the guarantee. */
 export const syncOverrideRules: readonly Rule[] = [
   rule<string>({
@@ -124,18 +155,17 @@ export const syncOverrideRules: readonly Rule[] = [
     section: 'synchronous',
     about:
       'Withdraws the durability guarantee if `synchronous_standby_names` was changed on the primary outside pgswarm.',
-    when: (view) => {
-      const syncNames = findOverride(view);
-      return syncNames === null
-        ? null
-        : `synchronous_standby_names was changed to '${syncNames}' outside pgswarm, so the standbys may lack acknowledged commits. If the primary does not restore the setting, run: pgswarm restart ${view.state.cluster} ${view.state.primary ?? ''}`;
-    },
+    when: describeOverride,
     because: (message) => message,
-    steps: (message, { state }) =>
-      buildStateUpdateSteps(setSyncState(state, initialSyncState(state.sync.wanted)), {
-        summary: 'withdraw the durability guarantee',
-        message,
-      }),
+    steps: (message, view) => {
+      const notice = findNewOverrideNotice(view);
+      const afterRevision = getRecordTermHistory(view.state).revision;
+      const next = setSyncState(view.state, initialSyncState(view.state.sync.wanted));
+      return buildStateUpdateSteps(
+        notice === undefined ? next : { ...next, overrideNotice: { ...notice, afterRevision } },
+        { summary: 'withdraw the durability guarantee', message },
+      );
+    },
     condition: notSynchronous('SyncChanging'),
   }),
 ];

@@ -25,8 +25,8 @@ export interface LeaseKeeperPorts {
   readonly peers: PeersPort;
   readonly log: Log;
   readonly isStorageShared: boolean;
-  /** Returns the value of `LeaseExtensionRequest.overrideEnd`, if there is one. */
-  readonly findOverrideEnd?: () => WalPosition | null;
+  /** Returns the value of `LeaseExtensionRequest.overrideNotice`, if there is one. */
+  readonly findOverrideNotice?: () => WalPosition | null;
   /** Called whenever the value of `mayStartPrimary` might have changed. */
   readonly onChange: () => void;
   /** Called when fencing begins. `message` is worded to follow the word "PostgreSQL". */
@@ -290,13 +290,13 @@ export class LeaseKeeper {
     const askedAtMs = elapsedMs();
     this.#requestedAtMs = askedAtMs;
     this.#nextRequestAtMs = askedAtMs + ASK_AGAIN_MS;
-    const overrideEnd = this.#ports.findOverrideEnd?.() ?? null;
+    const overrideNotice = this.#ports.findOverrideNotice?.() ?? null;
     const request = {
       cluster: identity.cluster,
       from: identity.server,
       term,
       forMs: contract.ttlMs,
-      ...(overrideEnd === null ? {} : { overrideEnd }),
+      ...(overrideNotice === null ? {} : { overrideNotice }),
     };
     try {
       const skipped = maxUnreachablePeers(contract);

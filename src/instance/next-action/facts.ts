@@ -56,6 +56,8 @@ export interface LocalServerState extends LeasePermissions {
    * The `synchronous_standby_names` that this process applied to the server, or null if unknown.
    */
   readonly syncApplied: string | null;
+  /** The values that this process may have left in effect, if `syncApplied` is unknown. */
+  readonly syncAttempted: readonly string[];
   /** An LSN that follows every commit of `markers.syncOverride`, or null if none is known yet. */
   readonly overrideEndLsn: Lsn | null;
   readonly restartedFor: string | null;

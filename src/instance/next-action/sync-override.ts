@@ -15,16 +15,24 @@ import { type InstanceAction } from './action';
 import { type LocalServerState } from './facts';
 import { planSyncStandbyUpdate } from './maintenance-actions';
 
+/** Returns the values of the setting that the instance manager itself may have put into effect. */
+export const listOwnSyncNames = ({
+  syncApplied,
+  syncAttempted,
+}: Pick<LocalServerState, 'syncApplied' | 'syncAttempted'>): readonly string[] =>
+  syncApplied === null ? syncAttempted : [syncApplied];
+
 export function planPrimarySyncActions(
   facts: LocalServerState,
   postgres: PrimaryReport,
   sync: SyncStandbySet | null,
 ): readonly InstanceAction[] {
-  const { syncApplied, term } = facts;
+  const { term } = facts;
   const { syncNames } = postgres;
+  const applied = listOwnSyncNames(facts);
   // No guarantee depends on an empty setting.
-  const isReliedOn = syncApplied !== null && syncApplied !== '';
-  const own = [syncApplied, renderSynchronousStandbyNames(sync)];
+  const isReliedOn = applied.length > 0 && !applied.includes('');
+  const own = [...applied, renderSynchronousStandbyNames(sync)];
   if (isReliedOn && term !== null && syncNames !== null && !own.includes(syncNames)) {
     return [{ kind: 'restore-sync', sync, override: { term, syncNames } }];
   }

@@ -172,6 +172,7 @@ export async function startPostgres(
     isPasswordChanged: null,
     settingsApplied: null,
     syncApplied,
+    syncAttempted: [],
     synchronizedSlots: await readSynchronizedSlots(directory),
     isDetached: false,
     isPreparedForSwitchover: isRoleChangeImminent,

@@ -17,11 +17,11 @@ import {
 } from '../../core/protocol';
 import {
   appendProgressMarker,
-  furthestOverrideEnd,
+  laterOverrideNotice,
   isProgressMarkerMissing,
 } from '../../core/rollback/ledger';
 import {
-  type OverrideEnd,
+  type OverrideNotice,
   type ProgressMarker,
   type VolumeLedger,
 } from '../../core/rollback/types';
@@ -77,7 +77,7 @@ export class LedgerKeeper {
   readonly #ports: LedgerKeeperPorts;
   #ledger: VolumeLedger | null;
   #stored: VolumeLedger | null;
-  #overrideEnd: OverrideEnd | undefined;
+  #overrideNotice: OverrideNotice | undefined;
   #writing: Promise<void> | null = null;
   #retryAtMs = -Infinity;
   #marked: { readonly term: number; readonly lsn: Lsn; readonly atMs: number } | null = null;
@@ -89,7 +89,7 @@ export class LedgerKeeper {
     this.#ports = ports;
     this.#stored = ports.storage?.initial ?? null;
     this.#ledger = this.#stored;
-    this.#overrideEnd = this.#stored?.overrideEnd;
+    this.#overrideNotice = this.#stored?.overrideNotice;
     if (this.#ledger?.witnessed === undefined) return;
     this.#blocked = OVERWRITING;
     this.#startTimer = setTimeout(() => this.#block(NONE), FIRST_RESPONSE_MS);
@@ -104,20 +104,22 @@ export class LedgerKeeper {
    * only once they are on disk, because losing a reported mark in a crash would look like a
    * rollback.
    */
-  report(): Pick<Report, 'ledger' | 'rolledBackInTerm' | 'primaryOverrideEnd'> {
+  report(): Pick<Report, 'ledger' | 'rolledBackInTerm' | 'primaryOverrideNotice'> {
     const written = this.#stored?.written ?? [];
     return {
       ...(this.#ledger === null ? {} : { ledger: { ...this.#ledger, written } }),
       ...(this.#rolledBackInTerm === null ? {} : { rolledBackInTerm: this.#rolledBackInTerm }),
-      ...(this.#overrideEnd === undefined ? {} : { primaryOverrideEnd: this.#overrideEnd }),
+      ...(this.#overrideNotice === undefined
+        ? {}
+        : { primaryOverrideNotice: this.#overrideNotice }),
     };
   }
 
-  /** Stores the position, because this server may restart before an operator can hear of it. */
-  recordOverrideEnd(end: OverrideEnd): void {
-    this.#overrideEnd = furthestOverrideEnd(this.#overrideEnd, end);
+  /** Stores the notice, because this server may restart before an operator can hear of it. */
+  recordOverrideNotice(notice: OverrideNotice): void {
+    this.#overrideNotice = laterOverrideNotice(this.#overrideNotice, notice);
     if (this.#ledger === null) return;
-    this.#ledger = { ...this.#ledger, overrideEnd: this.#overrideEnd };
+    this.#ledger = { ...this.#ledger, overrideNotice: this.#overrideNotice };
     this.#store(this.#ledger);
   }
 
@@ -143,7 +145,7 @@ export class LedgerKeeper {
    */
   accept(response: HeartbeatResponse, postgres: PostgresReport, hasData: boolean): void {
     const { lineage, term } = response.assignment;
-    this.#expireOverrideEnd(response.assignment);
+    this.#expireOverrideNotice(response.assignment);
     if (lineage === undefined || !continuesWithData(response.assignment, hasData)) {
       this.#block(NONE);
       return;
@@ -164,7 +166,7 @@ export class LedgerKeeper {
       written,
       ...(witnessed === undefined ? {} : { witnessed }),
       ...(confirmed === undefined ? {} : { confirmed }),
-      ...(this.#overrideEnd === undefined ? {} : { overrideEnd: this.#overrideEnd }),
+      ...(this.#overrideNotice === undefined ? {} : { overrideNotice: this.#overrideNotice }),
     };
     this.#store(this.#ledger);
     this.#block(isSuspect ? OVERWRITING : this.#actionsAwaitingMarks(response));
@@ -192,9 +194,10 @@ export class LedgerKeeper {
   }
 
   /** The data that a user keeps after a rollback may reuse the term of the discarded data. */
-  #expireOverrideEnd({ term, isDataDiscarded }: Assignment): void {
-    if (this.#overrideEnd === undefined) return;
-    if (this.#overrideEnd.term < term || isDataDiscarded === true) this.#overrideEnd = undefined;
+  #expireOverrideNotice({ term, isDataDiscarded }: Assignment): void {
+    if (this.#overrideNotice === undefined) return;
+    if (this.#overrideNotice.term < term || isDataDiscarded === true)
+      this.#overrideNotice = undefined;
   }
 
   #witnessedIn(lineage: VolumeLedger['lineage']): ProgressMarker | undefined {

@@ -29,9 +29,15 @@ export class Paused implements Checker {
 function onlyWithdrawsGuarantee(step: ReconcileStep, before: ClusterState): boolean {
   if (step.kind !== 'record') return false;
   // Every write of the record also logs an event, and may advance the revision.
-  const { events, lineage } = step.next;
+  const { events, lineage, overrideNotice } = step.next;
   const sync = initialSyncState(before.sync.wanted);
-  const expected = { ...before, events, ...(lineage && { lineage }), sync };
+  const expected = {
+    ...before,
+    events,
+    ...(lineage && { lineage }),
+    ...(overrideNotice && { overrideNotice }),
+    sync,
+  };
   return !isDeepStrictEqual(sync, before.sync) && isDeepStrictEqual(step.next, expected);
 }
 
