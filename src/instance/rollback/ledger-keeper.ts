@@ -196,8 +196,9 @@ export class LedgerKeeper {
   /** The data that a user keeps after a rollback may reuse the term of the discarded data. */
   #expireOverrideNotice({ term, isDataDiscarded }: Assignment): void {
     if (this.#overrideNotice === undefined) return;
-    if (this.#overrideNotice.term < term || isDataDiscarded === true)
+    if (this.#overrideNotice.term < term || isDataDiscarded === true) {
       this.#overrideNotice = undefined;
+    }
   }
 
   #witnessedIn(lineage: VolumeLedger['lineage']): ProgressMarker | undefined {
