@@ -19,7 +19,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { promisify } from 'node:util';
+import { isDeepStrictEqual, promisify } from 'node:util';
 import { expect } from 'chai';
 import { lagBytes } from '../support/wal-distance';
 import { slotName } from '../../src/core/names';
@@ -340,19 +340,23 @@ describe('a rejoining server', function () {
     it(`rejoins if it replays past the fork at startup, with the primary ${primaryIs}`, async () => {
       await forkBehindStandby(primaryIs);
       const timeline = await supplyHistory('pg3');
-      const timelines: number[] = [];
+      const known = leader.last('pg3')?.divergence ?? null;
       // Without a connection to the primary, the instance manager cannot know the fork.
       await cutOff('pg3');
       await until('pg3', ({ postgres }) => postgres.state === 'standby');
       assignStandby('pg3');
-      await until('pg3', ({ busy, postgres }) => {
-        if (postgres.state === 'standby') timelines.push(postgres.timeline);
-        return /^rewinding/.test(busy ?? '') || timelines.includes(timeline);
-      });
-      expect(timelines).not.to.include(timeline);
+      const { report } = await until(
+        'pg3',
+        ({ divergence, postgres }) =>
+          !isDeepStrictEqual(divergence ?? null, known) ||
+          (postgres.state === 'standby' && postgres.timeline === timeline),
+      );
+      // The server may report the new timeline only after it has saved its diverged WAL.
+      expect(report.divergence ?? null).not.to.deep.equal(known);
       await comesBack(other(primary), null);
       await streams('pg3');
-      // If the records of both timelines line up, PostgreSQL crashes, and the server is recloned.
+      // If the records of both timelines line up, PostgreSQL crashes. The server is then recloned,
+      // or restarted at the fork if it has not yet written a later page to its data files.
       if (primaryIs !== 'ahead') expect(actionsOf('pg3')).not.to.include('reclone');
       expectLoss('pg3', divergenceOf('pg3'), 4);
       await sameRows('pg3');
