@@ -83,14 +83,23 @@ async function promoteByHand(life: Life, random: Random): Promise<void> {
     "select current_setting('archive_command') as command, current_setting('data_directory') as directory",
   );
   const file = timelineHistoryFileName(life.place.status()!.timeline! + 1);
+  // A rewind removes the history file from pg_wal.
+  const copy = `/dev/shm/${file}`;
   // The first part of the command exits as soon as the server is being stopped.
   const archive = String(settings!['command'])
     .replace(/^.*; exec /, '')
     .replace('%f', file)
-    .replace('%p', `pg_wal/${file}`);
-  // PostgreSQL's archiver does not always get this far before the server is stopped.
-  const script = `cd "$0" && touch promote && kill -USR1 $(head -n 1 postmaster.pid) && until [ -f pg_wal/${file} ]; do sleep 0.01; done; ${archive}`;
-  await swarm.container(server).run('sh', '-c', script, String(settings!['directory']));
+    .replace('%p', copy);
+  const script = [
+    'cd "$0" && touch promote && kill -USR1 $(head -n 1 postmaster.pid) || exit',
+    `until cp pg_wal/${file} ${copy} 2> /dev/null; do sleep 0.01; done`,
+    // PostgreSQL's archiver does not always get this far before the server is stopped. During the
+    // stop, the instance manager declines requests with status 130.
+    `until ${archive}; do [ $? = 130 ] || exit 1; sleep 0.01; done`,
+  ].join('\n');
+  await swarm
+    .container(server)
+    .run('timeout', '120', 'sh', '-c', script, String(settings!['directory']));
   await life.until('the standby to leave', ({ servers }) =>
     servers.some(({ name, streaming }) => name === server && !streaming),
   );
