@@ -90,13 +90,19 @@ const HUNTS: readonly FixedLife[] = [
     'stray-timeline',
     'a standby is promoted by hand',
     '2,18,required,none,none',
-    'full.1 commit.1 promote-by-hand.1 commit.2 verify.1',
+    'full.1 commit.1 promote-by-hand.2 commit.2 verify.1',
   ),
   found(
     'stray-timeline-after-failover',
     'the declared primary is promoted by hand after a failover',
     '2,18,preferred,none,none',
-    'full.1 commit.1 failover.2599 promote-by-hand.1 commit.2 verify.1',
+    'full.1 commit.1 failover.2599 promote-by-hand.2 commit.2 verify.1',
+  ),
+  found(
+    'stray-timeline-after-fencing',
+    'a former primary whose lease has expired is promoted by hand',
+    '2,17,asynchronous,none,none',
+    'full.1 commit.1 switchover.1 verify.1 verify.2 promote-by-hand.1 commit.2 verify.3',
   ),
   found(
     'fast-clock',

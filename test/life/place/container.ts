@@ -2,7 +2,7 @@
  * Simulates a container without Docker. The image's entrypoint runs in separate PID and mount
  * namespaces, so that each server sees its volumes at the same paths as in a Swarm.
  */
-import { execFile, spawn, type ChildProcess } from 'node:child_process';
+import { execFile, spawn, type ChildProcess, type ExecFileException } from 'node:child_process';
 import { once } from 'node:events';
 import { createWriteStream, readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
@@ -93,6 +93,11 @@ export class Container {
     const { stdout } = await promisify(execFile)('nsenter', all, {
       encoding: 'utf8',
       maxBuffer: 64 * 1024 ** 2,
+    }).catch((error: ExecFileException) => {
+      // A program that is killed prints nothing, and Node.js does not mention the signal.
+      const ending = error.signal ?? `status ${String(error.code)}`;
+      const message = `${program} ended with ${ending}: ${error.message}`;
+      throw Object.assign(new Error(message), { stdout: error.stdout });
     });
     return stdout.trim();
   }

@@ -90,19 +90,26 @@ async function promoteByHand(life: Life, random: Random): Promise<void> {
     .replace(/^.*; exec /, '')
     .replace('%f', file)
     .replace('%p', copy);
+  const isLate = random.fork('late').chance(0.5);
+  life.say(`promoting ${server}, and archiving ${file} ${isLate ? 'after its stop' : 'at once'}`);
+  // Fencing kills every process whose working directory is the data directory.
   const script = [
-    'cd "$0" && touch promote && kill -USR1 $(head -n 1 postmaster.pid) || exit',
-    `until cp pg_wal/${file} ${copy} 2> /dev/null; do sleep 0.01; done`,
+    'pid=$(head -n 1 "$0/postmaster.pid") && touch "$0/promote" && kill -USR1 $pid || exit',
+    `until [ -f "$0/pg_wal/${file}" ]; do sleep 0.01; done`,
+    `cp "$0/pg_wal/${file}" ${copy} || exit`,
+    ...(isLate ? ['while [ -d /proc/$pid ]; do sleep 0.01; done'] : []),
     // PostgreSQL's archiver does not always get this far before the server is stopped. During the
     // stop, the instance manager declines requests with status 130.
     `until ${archive}; do [ $? = 130 ] || exit 1; sleep 0.01; done`,
   ].join('\n');
-  await swarm
-    .container(server)
-    .run('timeout', '120', 'sh', '-c', script, String(settings!['directory']));
-  await life.until('the standby to leave', ({ servers }) =>
-    servers.some(({ name, streaming }) => name === server && !streaming),
-  );
+  const directory = String(settings!['directory']);
+  // The standby can be streaming again before the request is answered.
+  await Promise.all([
+    swarm.container(server).run('timeout', '120', 'sh', '-c', script, directory),
+    life.until('the standby to leave', ({ servers }) =>
+      servers.some(({ name, streaming }) => name === server && !streaming),
+    ),
+  ]);
   await life.place.sessions.close();
   await life.until(
     "the archives to offer the primary's timeline",
