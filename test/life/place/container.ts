@@ -93,7 +93,8 @@ export class Container {
     const { stdout } = await promisify(execFile)('nsenter', all, {
       encoding: 'utf8',
       maxBuffer: 64 * 1024 ** 2,
-    }).catch((error: ExecFileException) => {
+    }).catch((thrown: unknown) => {
+      const error = thrown as ExecFileException;
       // A program that is killed prints nothing, and Node.js does not mention the signal.
       const ending = error.signal ?? `status ${String(error.code)}`;
       const message = `${program} ended with ${ending}: ${error.message}`;
