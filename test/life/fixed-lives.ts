@@ -45,6 +45,12 @@ const HUNTS: readonly FixedLife[] = [
     'commit.1 emptied-failover.1',
   ),
   found(
+    'boundary-failover',
+    'the primary fails while it sends the padding of a switched segment',
+    '2,17,preferred,none,none',
+    'full.1 commit.1 boundary-failover.1 commit.2 verify.1',
+  ),
+  found(
     'lost-tail',
     'crash recovery would miss a commit that is only off site',
     SINGLE,

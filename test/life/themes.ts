@@ -49,6 +49,7 @@ const THEMES = {
         'roll',
         'renew',
         'promote-by-hand',
+        'boundary-failover',
       ],
       [...CHECKS, 'abandoned'],
     ],
@@ -119,6 +120,7 @@ const NEEDS: Readonly<Record<string, (layout: Layout) => boolean>> = {
   // These steps need a commit or an update while a possibly synchronous standby is down.
   failover: ({ servers, durability }) => servers > 1 && durability !== 'required',
   'emptied-failover': ({ servers, durability }) => servers > 1 && durability === 'asynchronous',
+  'boundary-failover': ({ servers, durability }) => servers === 2 && durability !== 'required',
   roll: ({ durability }) => durability !== 'required',
   rekey: ({ store, durability }) => store === 'plain' && durability !== 'required',
   relocate: ({ servers }) => servers === 1,

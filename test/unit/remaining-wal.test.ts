@@ -1,10 +1,13 @@
 /** After a crash, a restore either replays every complete record or has evidence that some are lost. */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { segmentFile } from '../../src/core/archive/wal-files';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
-import { archiveUnfinishedSegments } from '../../src/instance/archive/remaining-wal';
+import {
+  archiveInheritedSegments,
+  archiveUnfinishedSegments,
+} from '../../src/instance/archive/remaining-wal';
 import { describeStoredWal, readOpenCopy } from '../../src/instance/archive/stored-wal';
 import { expect } from 'chai';
 import { formatLsn, lsnToBytes } from '../../src/core/postgres/lsn';
@@ -84,4 +87,47 @@ describe('the last WAL of a crashed server', () => {
     await fc.assert(property, { numRuns: 60 });
     expect(outcomes.size).to.equal(6);
   });
+});
+
+describe('the last segment of an ancestor timeline', () => {
+  const [switched = Buffer.alloc(0)] = buildWal(database, SEGMENT, [500, 20_000]).segments;
+  const cutOff = Buffer.from(switched).fill(0, PAGE);
+  const file = segmentFile(SEGMENT, segmentBytes);
+  let volume: string;
+  beforeEach(() => (volume = mkdtempSync(join(tmpdir(), 'pgswarm-inherited-'))));
+  afterEach(() => rmSync(volume, { recursive: true }));
+
+  const CASES = [
+    { title: 'is archived if the fork is at its end', isArchived: true },
+    { title: 'is archived after a second promotion', timeline: 3, isArchived: true },
+    { title: 'is left out if the fork is within it', fork: '0/2000100', isArchived: false },
+    { title: 'is left out if it is incomplete', wal: cutOff, isArchived: false },
+    { title: 'is not archived again after it has expired', status: 'done', isArchived: false },
+  ];
+  for (const { title, isArchived, ...given } of CASES) {
+    it(title, async () => {
+      const { timeline = 2, fork = '0/3000000', wal = switched, status } = given;
+      const store = new ArchiveStore({
+        ...database,
+        volume,
+        compression: 'none',
+        mayDiffer: () => false,
+        recordCheck: { mayBeUnfinished: () => Promise.resolve(false) },
+        onCorrupt: () => expect.fail('a file is corrupt'),
+      });
+      await store.open();
+      const walDirectory = join(volume, 'pg_wal');
+      mkdirSync(join(walDirectory, 'archive_status'), { recursive: true });
+      writeFileSync(join(walDirectory, NAME), wal);
+      const forks = [`1\t${fork}\t\n`, '2\t0/3000200\t\n'].slice(0, timeline - 1);
+      writeFileSync(join(walDirectory, `0000000${timeline}.history`), forks.join(''));
+      if (status !== undefined) {
+        writeFileSync(join(walDirectory, 'archive_status', `${NAME}.${status}`), '');
+      }
+      await archiveInheritedSegments(timeline, { store, segmentBytes, walDirectory });
+      const stored = store.locate(file);
+      expect(stored !== null && readFileSync(stored.path).equals(wal)).to.equal(isArchived);
+      expect(store.losses.segments()).to.deep.equal([]);
+    });
+  }
 });

@@ -32,9 +32,11 @@ import {
   type OpenSegmentCopierOptions,
   type OpenSegmentDamage,
 } from './open-segment';
+import { archiveInheritedSegments } from './remaining-wal';
 
 export interface OpenSegmentArchiverOptions extends OpenSegmentCopierOptions {
-  readonly store: OpenSegmentCopierOptions['store'] & Pick<ArchiveStore, 'open' | 'put'>;
+  readonly store: OpenSegmentCopierOptions['store'] &
+    Pick<ArchiveStore, 'checker' | 'open' | 'put'>;
   readonly archiver: Pick<Archiver, 'state' | 'isQuiet' | 'archiveReadyFiles'>;
   readonly histories: Pick<TimelineHistoryCache, 'tryLoad'>;
   /** Makes the primary complete its current segment. Returns null on failure. */
@@ -54,7 +56,7 @@ const DAMAGE_CERTAIN_AFTER_MS = 5000;
 export class OpenSegmentArchiver {
   readonly #options: OpenSegmentArchiverOptions;
   readonly #segment: OpenSegmentCopier;
-  /** The timeline whose history files are known to be archived. */
+  /** The timeline whose history files and inherited segments are known to be archived. */
   #archivedTimeline = 1;
   #unarchived: readonly WalPositionSample[] = [];
   #damage: (OpenSegmentDamage & { readonly sinceMs: number }) | null = null;
@@ -138,7 +140,7 @@ export class OpenSegmentArchiver {
   async #copy(end: WalEndPosition, observed: TimestampedWalPosition | null): Promise<void> {
     try {
       await this.#options.store.open();
-      await this.#archiveHistories(end.timeline);
+      await this.#archiveAncestry(end.timeline);
       await this.#handleDamage(await this.#segment.follow(end));
       const bytes = comparePositions(this.#segment.end, end, { diverged: null, unknown: null });
       if (bytes === 0) this.#copied = observed;
@@ -175,11 +177,11 @@ export class OpenSegmentArchiver {
   }
 
   /**
-   * Archives any missing timeline history files, which a restore needs to reach the current
+   * Archives the missing history files and segments that a restore needs to reach the current
    * timeline. PostgreSQL archives only the history files that it creates, not those received
    * through a clone, rewind or switchover.
    */
-  async #archiveHistories(timeline: number): Promise<void> {
+  async #archiveAncestry(timeline: number): Promise<void> {
     const { store, histories, walDirectory } = this.#options;
     if (timeline === this.#archivedTimeline) return;
     for (const name of await readdir(walDirectory)) {
@@ -188,6 +190,7 @@ export class OpenSegmentArchiver {
       await store.put(file, join(walDirectory, name));
       await histories.tryLoad(store, file, join(walDirectory, name));
     }
+    await archiveInheritedSegments(timeline, this.#options);
     if (store.has({ kind: 'history', timeline })) this.#archivedTimeline = timeline;
   }
 

@@ -1,6 +1,6 @@
 /**
- * Archives the WAL of a stopped data directory that PostgreSQL has not marked for archiving. After a
- * crash, this WAL has the last commits.
+ * Archives the WAL that PostgreSQL has not marked for archiving. After a crash or a promotion, this
+ * WAL has the last commits of a timeline.
  */
 import { readFile, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -12,6 +12,7 @@ import {
 } from '../../adapters/postgres/durable-files';
 import { type WalEndPosition } from '../../core/archive/archive-lag';
 import { createSegmentInventory, iterateSegments } from '../../core/archive/inventory';
+import { isSegmentInTimelineHistory } from '../../core/archive/lineage-segments';
 import { findSegmentEnd } from '../../core/archive/segment-end';
 import {
   type WalFile,
@@ -25,6 +26,7 @@ import {
 } from '../../core/archive/wal-files';
 import { offsetInSegment, advanceLsn } from '../../core/postgres/lsn';
 import { along } from '../../core/postgres/position';
+import { parseTimelineHistory, timelineHistoryFileName } from '../../core/replication/timelines';
 import { type ArchiveStore } from './archive-store';
 import { listPartialSegments } from './open-segment';
 import { type DatabaseSystemIdentity } from './peer-archives';
@@ -44,17 +46,56 @@ interface RemainingWalContext {
 
 type SegmentFile = Extract<WalFile, { kind: 'segment' }>;
 
-export async function archiveUnfinishedSegments(context: RemainingWalContext): Promise<void> {
-  const { walDirectory, database, next } = context;
+/** Lists the segments in `pg_wal` that are neither `.ready` nor `.done`, oldest first. */
+async function listUnmarkedSegments(
+  walDirectory: string,
+  segmentBytes: number,
+): Promise<readonly WalSegment[]> {
   const list = (path: string): Promise<string[]> => readdir(path).catch(fallbackIfNotFound([]));
   const statuses = new Set(
     (await list(join(walDirectory, 'archive_status'))).map((name) => name.split('.')[0]),
   );
-  const segments = (await list(walDirectory))
+  return (await list(walDirectory))
     .toSorted()
-    .flatMap((name) =>
-      statuses.has(name) ? [] : (parseWalSegmentName(name, database.segmentBytes) ?? []),
-    );
+    .flatMap((name) => (statuses.has(name) ? [] : (parseWalSegmentName(name, segmentBytes) ?? [])));
+}
+
+/**
+ * Archives the unmarked segments that `timeline` needs from its ancestors. A standby that replays a
+ * switch record moves to the next segment, although the walreceiver marks a segment only after it has
+ * received the padding. A promotion at that boundary archives no `.partial` file either (xlog.c,
+ * `CleanupAfterArchiveRecovery`), so the segment would be missing until a checkpoint recycles it.
+ */
+export async function archiveInheritedSegments(
+  timeline: number,
+  {
+    store,
+    segmentBytes,
+    walDirectory,
+  }: {
+    readonly store: Pick<ArchiveStore, 'checker' | 'has' | 'put'>;
+    readonly segmentBytes: number;
+    readonly walDirectory: string;
+  },
+): Promise<void> {
+  const historyPath = join(walDirectory, timelineHistoryFileName(timeline));
+  const text = await readFile(historyPath, 'utf8').catch(fallbackIfNotFound(''));
+  const lineage = { timeline, history: parseTimelineHistory(text) };
+  for (const segment of await listUnmarkedSegments(walDirectory, segmentBytes)) {
+    const file = segmentFile(segment, segmentBytes);
+    if (segment.timeline >= timeline || store.has(file)) continue;
+    if (!isSegmentInTimelineHistory(segment, lineage, segmentBytes)) continue;
+    const path = join(walDirectory, formatSegmentName(segment, segmentBytes));
+    // An incomplete file is not damaged. Another server has the rest of that segment.
+    const damage = (await store.checker?.checkFiles([{ file, path }])) ?? null;
+    if (damage === null) await store.put(file, path);
+  }
+}
+
+/** PostgreSQL must be stopped. */
+export async function archiveUnfinishedSegments(context: RemainingWalContext): Promise<void> {
+  const { walDirectory, database, next } = context;
+  const segments = await listUnmarkedSegments(walDirectory, database.segmentBytes);
   const timeline = Math.max(segments.at(-1)?.timeline ?? 0, next?.timeline ?? 0);
   const candidates = createSegmentInventory(
     [...segments, ...(next === null ? [] : [next])].filter((each) => each.timeline === timeline),

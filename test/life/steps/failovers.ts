@@ -1,17 +1,20 @@
 /** The primary's node fails right after a commit. If the status reports "no data lost", that must be true. */
+import { readdirSync } from 'node:fs';
+import { archiveVolumeName } from '../../../src/core/names';
 import { type Random } from '../../sim/kernel/random';
+import { eventually } from '../../support/eventually';
 import { claimsWritable } from '../checks/writable';
 import { Difference, type Life } from '../life';
 import { hasMark } from '../model/marks';
+import { CLUSTER } from '../place/place';
 import { readContents } from '../place/read';
 import { emptyWal } from './damage';
 import { mark, untilEverywhere } from './marks';
 import { ordinarily, type Verb } from './verb';
 
-async function failover(life: Life, { isLagging = false, losesWal = false }): Promise<void> {
+/** Waits for the failover, and returns a function that starts the former primary again. */
+async function losePrimary(life: Life): Promise<() => unknown> {
   const { place, primary } = life;
-  if (isLagging) await suspendWalSenders(life);
-  const last = await mark(life);
   life.say(`taking down the node of ${primary}`);
   const restart = await place.swarm.takeDown(primary);
   await life.until('a promotion', ({ lastChange }) => lastChange?.from === primary);
@@ -21,16 +24,71 @@ async function failover(life: Life, { isLagging = false, losesWal = false }): Pr
     (status) =>
       status.primary !== primary && status.lastChange?.from === primary && claimsWritable(status),
   );
+  return restart;
+}
+
+async function untilRejoined(life: Life, server: string): Promise<void> {
+  await life.until(`${server} to rejoin`, ({ servers }) =>
+    servers.every(({ role, streaming }) => role === 'primary' || streaming),
+  );
+}
+
+async function failover(life: Life, { isLagging = false, losesWal = false }): Promise<void> {
+  const { place, primary } = life;
+  if (isLagging) await suspendWalSenders(life);
+  const last = await mark(life);
+  const restart = await losePrimary(life);
   const isLost = !hasMark(await readContents(place.sessions, life.primary), last.key);
   if (isLost) life.model = { ...life.model, contents: last.before };
   await mark(life);
   if (isLost) await checkLossReported(life);
   if (losesWal) emptyWal(life, primary);
   restart();
-  await life.until(`${primary} to rejoin`, ({ servers }) =>
-    servers.every(({ role, streaming }) => role === 'primary' || streaming),
-  );
+  await untilRejoined(life, primary);
   if (isLost) await checkLossReported(life);
+}
+
+/**
+ * The standby replays a switch record, but does not receive the rest of that segment. Its timeline
+ * therefore begins at a segment boundary, and its archive needs the unfinished segment.
+ */
+async function failOverDuringSwitch(life: Life): Promise<void> {
+  const { place, primary } = life;
+  const [standby = ''] = life.standbys;
+  await life.sql('app', 'select pg_switch_wal()');
+  await untilEverywhere(life, await mark(life));
+  const [receiver] = await place.probes.query(
+    standby,
+    'app',
+    'select pid from pg_stat_wal_receiver',
+  );
+  const signal = (name: string): Promise<string> =>
+    place.swarm.container(standby).run('sh', '-c', `kill -${name} ${String(receiver!['pid'])}`);
+  const untilTrue = (server: string, text: string): Promise<void> =>
+    eventually(async () => {
+      const rows = await place.probes.query(server, 'app', text);
+      if (rows.length === 0) throw new Error(`no rows on ${server}: ${text}`);
+    });
+  // The socket's buffers take the switch record, but not a whole segment.
+  await signal('STOP');
+  const [end] = await life.sql(
+    'app',
+    'select lsn::text, pg_walfile_name(lsn) as file from pg_switch_wal() lsn',
+  );
+  const [lsn, file] = [String(end!['lsn']), String(end!['file'])];
+  await untilTrue(primary, `select from pg_stat_replication where sent_lsn >= '${lsn}'`);
+  await suspendWalSenders(life);
+  await signal('CONT');
+  await untilTrue(standby, `select where pg_last_wal_replay_lsn() >= '${lsn}'`);
+  const restart = await losePrimary(life);
+  const archive = place.swarm.volume(archiveVolumeName(CLUSTER, standby));
+  await life.until(`${standby} to archive ${file}`, () =>
+    readdirSync(archive, { recursive: true, encoding: 'utf8' }).some((path) =>
+      new RegExp(`/wal/\\w+/${file}-`).test(`/${path}`),
+    ),
+  );
+  restart();
+  await untilRejoined(life, primary);
 }
 
 /** What the readers on the standbys run, and the statements on the primary that conflict with it. */
@@ -84,4 +142,5 @@ export const DAMAGING_FAILOVERS: Readonly<Record<string, Verb>> = {
     weight: ordinarily(1),
     act: (life) => failover(life, { isLagging: true, losesWal: true }),
   },
+  'boundary-failover': { weight: ordinarily(1), act: failOverDuringSwitch },
 };
