@@ -7,6 +7,7 @@ import { ArchiveStore } from '../../src/instance/archive/archive-store';
 import {
   archiveInheritedSegments,
   archiveUnfinishedSegments,
+  findNewestWalTimeline,
 } from '../../src/instance/archive/remaining-wal';
 import { describeStoredWal, readOpenCopy } from '../../src/instance/archive/stored-wal';
 import { expect } from 'chai';
@@ -92,6 +93,7 @@ describe('the last WAL of a crashed server', () => {
 describe('the last segment of an ancestor timeline', () => {
   const [switched = Buffer.alloc(0)] = buildWal(database, SEGMENT, [500, 20_000]).segments;
   const cutOff = Buffer.from(switched).fill(0, PAGE);
+  const recycled = Buffer.from(switched).fill('old WAL', 4 * PAGE);
   const file = segmentFile(SEGMENT, segmentBytes);
   let volume: string;
   beforeEach(() => (volume = mkdtempSync(join(tmpdir(), 'pgswarm-inherited-'))));
@@ -100,13 +102,20 @@ describe('the last segment of an ancestor timeline', () => {
   const CASES = [
     { title: 'is archived if the fork is at its end', isArchived: true },
     { title: 'is archived after a second promotion', timeline: 3, isArchived: true },
+    { title: "gets the primary's padding in a recycled file", wal: recycled, isArchived: true },
+    {
+      title: 'gets that padding even if it is archived',
+      wal: recycled,
+      had: true,
+      isArchived: true,
+    },
     { title: 'is left out if the fork is within it', fork: '0/2000100', isArchived: false },
     { title: 'is left out if it is incomplete', wal: cutOff, isArchived: false },
     { title: 'is not archived again after it has expired', status: 'done', isArchived: false },
   ];
   for (const { title, isArchived, ...given } of CASES) {
     it(title, async () => {
-      const { timeline = 2, fork = '0/3000000', wal = switched, status } = given;
+      const { timeline = 2, fork = '0/3000000', wal = switched, status, had = false } = given;
       const store = new ArchiveStore({
         ...database,
         volume,
@@ -118,15 +127,22 @@ describe('the last segment of an ancestor timeline', () => {
       await store.open();
       const walDirectory = join(volume, 'pg_wal');
       mkdirSync(join(walDirectory, 'archive_status'), { recursive: true });
-      writeFileSync(join(walDirectory, NAME), wal);
+      const path = join(walDirectory, NAME);
+      writeFileSync(path, switched);
+      if (had) await store.put(file, path);
+      writeFileSync(path, wal);
+      writeFileSync(join(walDirectory, `0000000${timeline}0000000000000003`), '');
       const forks = [`1\t${fork}\t\n`, '2\t0/3000200\t\n'].slice(0, timeline - 1);
       writeFileSync(join(walDirectory, `0000000${timeline}.history`), forks.join(''));
       if (status !== undefined) {
         writeFileSync(join(walDirectory, 'archive_status', `${NAME}.${status}`), '');
       }
+      expect(await findNewestWalTimeline(walDirectory)).to.equal(timeline);
       await archiveInheritedSegments(timeline, { store, segmentBytes, walDirectory });
       const stored = store.locate(file);
-      expect(stored !== null && readFileSync(stored.path).equals(wal)).to.equal(isArchived);
+      expect(stored !== null && readFileSync(stored.path).equals(switched)).to.equal(isArchived);
+      expect(stored !== null).to.equal(isArchived);
+      expect(readFileSync(path).equals(isArchived ? switched : wal)).to.equal(true);
       expect(store.losses.segments()).to.deep.equal([]);
     });
   }

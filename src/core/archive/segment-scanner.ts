@@ -97,6 +97,11 @@ export class SegmentScanner {
     };
   }
 
+  /** Whether a switch record has been read. The bytes after `validBytes` are then padding. */
+  get isSwitched(): boolean {
+    return this.#isSwitched;
+  }
+
   /** Returns the result for a segment that should be complete. */
   finish(): SegmentScan {
     if (this.#offset !== this.#origin.segmentBytes) this.#fail('unexpected end of file');

@@ -65,7 +65,12 @@ import {
   type RecoverySourceOptions,
 } from './recovery-source';
 import { RecoveryWindowTracker } from './recovery-window';
-import { archiveUnfinishedSegments, refillEmptiedWal } from './remaining-wal';
+import {
+  archiveInheritedSegments,
+  archiveUnfinishedSegments,
+  findNewestWalTimeline,
+  refillEmptiedWal,
+} from './remaining-wal';
 import { ArchiveRepairer } from './repair';
 import { WalRestorer, type WalRestorerOptions } from './restorer';
 import { ArchiveScrubber, SCRUB_INTERVAL_MS } from './scrub';
@@ -571,6 +576,15 @@ export class Archive implements WalRetentionPort {
         changes: await readSystemChanges(this.#options.volume, systemIdentifier),
       },
     };
+  }
+
+  /** Saves the unmarked segments of earlier timelines, if PostgreSQL stopped just after a promotion. */
+  async putInherited(): Promise<void> {
+    if (this.#components === null) throw new Error('the WAL archive has not been opened yet');
+    const { store, database } = this.#components;
+    const { walDirectory } = this.#options;
+    const timeline = await findNewestWalTimeline(walDirectory);
+    await archiveInheritedSegments(timeline, { ...database, store, walDirectory });
   }
 
   /** Saves the last WAL of the data directory. PostgreSQL must be stopped. `fetched` has files from the store. */

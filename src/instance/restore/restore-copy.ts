@@ -348,6 +348,7 @@ export async function archiveRemainingWal({
   archive,
   postgres: { report },
 }: ActionDependencies<'archive' | 'environment' | 'postgres'>): Promise<void> {
+  await archive.putInherited();
   for (const { name, path } of await listUnarchivedWal(dataDirectory(environment.dataVolume))) {
     const file = parseWalFileName(name);
     if (file === null) continue;
