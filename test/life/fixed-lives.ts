@@ -51,6 +51,12 @@ const HUNTS: readonly FixedLife[] = [
     'full.1 commit.1 boundary-failover.1 commit.2 verify.1',
   ),
   found(
+    'boundary-failover-of-three',
+    'a second standby streams a segment without padding from the new primary',
+    '3,18,asynchronous,none,plain',
+    'full.1 commit.1 boundary-failover.1 commit.2 verify.1',
+  ),
+  found(
     'lost-tail',
     'crash recovery would miss a commit that is only off site',
     SINGLE,

@@ -120,7 +120,8 @@ const NEEDS: Readonly<Record<string, (layout: Layout) => boolean>> = {
   // These steps need a commit or an update while a possibly synchronous standby is down.
   failover: ({ servers, durability }) => servers > 1 && durability !== 'required',
   'emptied-failover': ({ servers, durability }) => servers > 1 && durability === 'asynchronous',
-  'boundary-failover': ({ servers, durability }) => servers === 2 && durability !== 'required',
+  'boundary-failover': ({ servers, durability, isDelayed }) =>
+    servers > 1 && !isDelayed && durability !== 'required',
   roll: ({ durability }) => durability !== 'required',
   rekey: ({ store, durability }) => store === 'plain' && durability !== 'required',
   relocate: ({ servers }) => servers === 1,

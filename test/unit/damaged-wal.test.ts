@@ -2,7 +2,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { type DiscardWalOptions, discardWal } from '../../src/instance/retention/discard-wal';
 import { expect } from 'chai';
@@ -184,6 +184,48 @@ describe('damaged WAL', () => {
     const archive = openArchive(root, {});
     await archive.put(fileAt(0), write(0, damaged));
     expect(archive.damaged()).to.be.empty;
+  });
+
+  describe('after the switch record of a recycled file', () => {
+    const recycled = Buffer.from(intact).fill('old WAL', 3064);
+    const promote = (): void =>
+      writeFileSync(join(root, '00000002.history'), '1\t0/8000\tno recovery target specified\n');
+    const readArchived = async (archive: Archive): Promise<Buffer> => {
+      expect(await archive.fetchFile(fileAt(0), join(root, 'read'))).to.be.true;
+      return readFileSync(join(root, 'read'));
+    };
+
+    for (const status of ['ready', 'unmarked']) {
+      it(`is not archived at shutdown from a segment that is ${status}`, async () => {
+        promote();
+        const path = write(0, recycled);
+        writeFileSync(join(root, '000000020000000000000002'), '');
+        if (status === 'ready') {
+          writeFileSync(join(root, 'archive_status', `${basename(path)}.ready`), '');
+        }
+        const archive = openArchive(root, {});
+        await archive.finish();
+        expect((await readArchived(archive)).equals(intact)).to.be.true;
+      });
+    }
+
+    it("does not conflict with the former primary's version", async () => {
+      promote();
+      const archive = openArchive(root, {});
+      await archive.put(fileAt(0), write(0, intact));
+      const path = write(0, recycled);
+      await Promise.all([archive.put(fileAt(0), path), archive.put(fileAt(0), path)]);
+      expect((await readArchived(archive)).equals(intact)).to.be.true;
+      expect(readFileSync(path).equals(intact)).to.be.true;
+    });
+
+    it('is kept if an earlier release has archived it', async () => {
+      promote();
+      await openStore(root, false).put(fileAt(0), write(0, recycled));
+      const archive = openArchive(root, {});
+      await archive.put(fileAt(0), write(0, recycled));
+      expect((await readArchived(archive)).equals(recycled)).to.be.true;
+    });
   });
 
   it('requires a backup until the segment is replaced or a backup follows it', () => {

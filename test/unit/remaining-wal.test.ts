@@ -9,6 +9,7 @@ import {
   archiveUnfinishedSegments,
   findNewestWalTimeline,
 } from '../../src/instance/archive/remaining-wal';
+import { clearSegmentPadding } from '../../src/instance/archive/segment-padding';
 import { describeStoredWal, readOpenCopy } from '../../src/instance/archive/stored-wal';
 import { expect } from 'chai';
 import { formatLsn, lsnToBytes } from '../../src/core/postgres/lsn';
@@ -103,20 +104,16 @@ describe('the last segment of an ancestor timeline', () => {
     { title: 'is archived if the fork is at its end', isArchived: true },
     { title: 'is archived after a second promotion', timeline: 3, isArchived: true },
     { title: "gets the primary's padding in a recycled file", wal: recycled, isArchived: true },
-    {
-      title: 'gets that padding even if it is archived',
-      wal: recycled,
-      had: true,
-      isArchived: true,
-    },
     { title: 'is left out if the fork is within it', fork: '0/2000100', isArchived: false },
     { title: 'is left out if it is incomplete', wal: cutOff, isArchived: false },
     { title: 'is not archived again after it has expired', status: 'done', isArchived: false },
   ];
   for (const { title, isArchived, ...given } of CASES) {
     it(title, async () => {
-      const { timeline = 2, fork = '0/3000000', wal = switched, status, had = false } = given;
-      const store = new ArchiveStore({
+      const { timeline = 2, fork = '0/3000000', wal = switched, status } = given;
+      const walDirectory = join(volume, 'pg_wal');
+      const store: ArchiveStore = new ArchiveStore({
+        prepareSource: (source) => clearSegmentPadding(source, store, walDirectory),
         ...database,
         volume,
         compression: 'none',
@@ -125,11 +122,8 @@ describe('the last segment of an ancestor timeline', () => {
         onCorrupt: () => expect.fail('a file is corrupt'),
       });
       await store.open();
-      const walDirectory = join(volume, 'pg_wal');
       mkdirSync(join(walDirectory, 'archive_status'), { recursive: true });
       const path = join(walDirectory, NAME);
-      writeFileSync(path, switched);
-      if (had) await store.put(file, path);
       writeFileSync(path, wal);
       writeFileSync(join(walDirectory, `0000000${timeline}0000000000000003`), '');
       const forks = [`1\t${fork}\t\n`, '2\t0/3000200\t\n'].slice(0, timeline - 1);

@@ -55,7 +55,7 @@ import {
 } from './volume-errors';
 import { damageNoteFile } from '../../core/archive/damaged-wal';
 import { moveDurably, salvageSegment, openCopyPath } from './salvage';
-import { SegmentChecker, type SegmentCheckerOptions } from './segment-checker';
+import { SegmentChecker, type SegmentCheckerOptions, type WalSource } from './segment-checker';
 import { type Permitted } from '../../core/retention/permit';
 
 export interface ArchiveStoreOptions {
@@ -75,6 +75,8 @@ export interface ArchiveStoreOptions {
   readonly mayDiffer: (file: WalFile) => boolean;
   /** If absent, only hashes are verified. This suffices for an archive that receives no new WAL. */
   readonly recordCheck?: Pick<SegmentCheckerOptions, 'mayBeUnfinished'>;
+  /** Called before `put` reads a file, and never concurrently for the same file. */
+  readonly prepareSource?: (source: WalSource) => Promise<void>;
   /** Called after a corrupt file has been quarantined. */
   readonly onCorrupt: (stored: StoredWalFile, because: string) => void;
 }
@@ -148,6 +150,9 @@ export class ArchiveStore {
   async put(file: WalFile, path: string): Promise<PutResult> {
     const name = formatWalFileName(file);
     return await this.#withFileLock(name, async () => {
+      await this.#options.prepareSource?.({ file, path }).catch((error: unknown) => {
+        throw isReadError(error) ? unreadableSourceError(path, error) : error;
+      });
       const source = await openSource(path);
       try {
         return await this.#withVolumeErrors(`could not store ${name}`, async () => {

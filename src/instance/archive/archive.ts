@@ -73,6 +73,7 @@ import {
 } from './remaining-wal';
 import { ArchiveRepairer } from './repair';
 import { WalRestorer, type WalRestorerOptions } from './restorer';
+import { clearSegmentPadding } from './segment-padding';
 import { ArchiveScrubber, SCRUB_INTERVAL_MS } from './scrub';
 import { ArchiveReplayTracker } from './replay-tracker';
 import { describeStoredWal, readOpenCopy, readStoredWal } from './stored-wal';
@@ -288,6 +289,7 @@ export class Archive implements WalRetentionPort {
       for (const file of await listWalFilesReadyToArchive(walDirectory)) {
         await parts.store.put(file, join(walDirectory, formatWalFileName(file)));
       }
+      await this.putInherited();
     })().catch((error: unknown) => {
       log.warn('Could not archive the remaining WAL at shutdown', { error: errorMessage(error) });
     });
@@ -763,6 +765,7 @@ export class Archive implements WalRetentionPort {
       mayDiffer: (file) =>
         file.kind === 'partial' || !this.#histories.isInHistory(file, segmentBytes),
       ...(this.#options.checksRecords === false ? {} : { recordCheck }),
+      prepareSource: (source) => clearSegmentPadding(source, store, walDirectory),
       onCorrupt: (stored, because) => {
         const file = formatStoredWalFileName(stored);
         log.error('Dropped a WAL file from the archive because it is corrupt or missing on disk', {

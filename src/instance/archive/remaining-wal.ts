@@ -14,7 +14,6 @@ import { type WalEndPosition } from '../../core/archive/archive-lag';
 import { createSegmentInventory, iterateSegments } from '../../core/archive/inventory';
 import { isSegmentInTimelineHistory } from '../../core/archive/lineage-segments';
 import { findSegmentEnd } from '../../core/archive/segment-end';
-import { type SegmentScanner } from '../../core/archive/segment-scanner';
 import {
   type WalFile,
   type WalSegment,
@@ -29,7 +28,6 @@ import { offsetInSegment, advanceLsn } from '../../core/postgres/lsn';
 import { along } from '../../core/postgres/position';
 import { parseTimelineHistory, timelineHistoryFileName } from '../../core/replication/timelines';
 import { type ArchiveStore } from './archive-store';
-import { readFileRange } from './copy';
 import { listPartialSegments } from './open-segment';
 import { type DatabaseSystemIdentity } from './peer-archives';
 import { getOpenSegmentDirectory, openCopyPath } from './salvage';
@@ -85,31 +83,13 @@ export async function archiveInheritedSegments(
   const lineage = { timeline, history: parseTimelineHistory(text) };
   for (const segment of await listUnmarkedSegments(walDirectory, segmentBytes)) {
     const file = segmentFile(segment, segmentBytes);
-    if (segment.timeline >= timeline) continue;
+    if (segment.timeline >= timeline || store.has(file)) continue;
     if (!isSegmentInTimelineHistory(segment, lineage, segmentBytes)) continue;
     const path = join(walDirectory, formatSegmentName(segment, segmentBytes));
-    await clearPadding(path, store.checker?.createScanner(file) ?? null);
-    if (store.has(file)) continue;
     // An incomplete file is not damaged. Another server has the rest of that segment.
     const damage = (await store.checker?.checkFiles([{ file, path }])) ?? null;
     if (damage === null) await store.put(file, path);
   }
-}
-
-/**
- * Replaces the old contents of a recycled file with the zeros that the primary wrote after its switch
- * record, because two versions of a segment would be a conflict. The file in `pg_wal` is corrected,
- * since PostgreSQL archives it later. A rename is safe even if PostgreSQL recycles the file meanwhile.
- */
-async function clearPadding(path: string, scanner: SegmentScanner | null): Promise<void> {
-  if (scanner === null) return;
-  for await (const chunk of readFileRange(path)) scanner.push(chunk);
-  const { problem, validBytes } = scanner.finish();
-  if (problem !== null || !scanner.isSwitched) return;
-  const data = await readFile(path);
-  const zeros = Buffer.alloc(data.length - validBytes);
-  if (zeros.equals(data.subarray(validBytes))) return;
-  await writeLargeFileDurably(path, [data.subarray(0, validBytes), zeros]);
 }
 
 /** The timeline of the newest segment. The control file lags behind it after a promotion. */

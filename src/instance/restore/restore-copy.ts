@@ -348,16 +348,18 @@ export async function archiveRemainingWal({
   archive,
   postgres: { report },
 }: ActionDependencies<'archive' | 'environment' | 'postgres'>): Promise<void> {
-  await archive.putInherited();
-  for (const { name, path } of await listUnarchivedWal(dataDirectory(environment.dataVolume))) {
-    const file = parseWalFileName(name);
-    if (file === null) continue;
-    await archive.put(file, path).catch((error: unknown) => {
+  const failTo =
+    (what: string) =>
+    (error: unknown): never => {
       const message =
-        `could not archive ${name} before replacing the data directory of ${environment.server}: ${errorMessage(error)}. ` +
+        `could not archive ${what} before replacing the data directory of ${environment.server}: ${errorMessage(error)}. ` +
         'Repair the archive volume, or undo the operation';
       throw new OperatingError('transient', 'ArchiveFailed', message);
-    });
+    };
+  await archive.putInherited().catch(failTo('the WAL of earlier timelines'));
+  for (const { name, path } of await listUnarchivedWal(dataDirectory(environment.dataVolume))) {
+    const file = parseWalFileName(name);
+    if (file !== null) await archive.put(file, path).catch(failTo(name));
   }
   // A clean shutdown completes the segment that has the last commit.
   const control = report.state === 'stopped' ? report.control : null;

@@ -35,7 +35,7 @@ const ARCHIVED_WITHIN_MS = 20_000;
 const dataVolume = ({ place }: Life, server: string): string =>
   place.swarm.volume(dataVolumeName(CLUSTER, server));
 
-function overwrite(path: string, position: number): void {
+export function overwrite(path: string, position: number): void {
   const descriptor = openSync(path, 'r+');
   writeSync(descriptor, 'damaged!', position);
   closeSync(descriptor);

@@ -1,6 +1,9 @@
 /** The primary's node fails right after a commit. If the status reports "no data lost", that must be true. */
-import { readdirSync } from 'node:fs';
-import { archiveVolumeName } from '../../../src/core/names';
+import { createHash } from 'node:crypto';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { truncateFileHash } from '../../../src/core/archive/stored-files';
+import { archiveVolumeName, dataVolumeName } from '../../../src/core/names';
 import { type Random } from '../../sim/kernel/random';
 import { eventually } from '../../support/eventually';
 import { claimsWritable } from '../checks/writable';
@@ -8,7 +11,7 @@ import { Difference, type Life } from '../life';
 import { hasMark } from '../model/marks';
 import { CLUSTER } from '../place/place';
 import { readContents } from '../place/read';
-import { emptyWal } from './damage';
+import { emptyWal, overwrite } from './damage';
 import { mark, untilEverywhere } from './marks';
 import { ordinarily, type Verb } from './verb';
 
@@ -48,13 +51,24 @@ async function failover(life: Life, { isLagging = false, losesWal = false }): Pr
   if (isLost) await checkLossReported(life);
 }
 
+async function untilArchived(life: Life, server: string, stored: string): Promise<void> {
+  const archive = life.place.swarm.volume(archiveVolumeName(CLUSTER, server));
+  await life.until(`${server} to archive ${stored}`, () =>
+    readdirSync(archive, { recursive: true, encoding: 'utf8' }).some((path) =>
+      new RegExp(`/wal/\\w+/${stored}`).test(`/${path}`),
+    ),
+  );
+}
+
 /**
  * The standby replays a switch record, but does not receive the rest of that segment. Its timeline
- * therefore begins at a segment boundary, and its archive needs the unfinished segment.
+ * therefore begins at a segment boundary, and its archive needs the unfinished segment. A second
+ * standby is behind, and streams that segment from the new primary.
  */
 async function failOverDuringSwitch(life: Life): Promise<void> {
   const { place, primary } = life;
-  const [standby = ''] = life.standbys;
+  const { standbys } = life;
+  const [standby = ''] = standbys;
   await life.sql('app', 'select pg_switch_wal()');
   await untilEverywhere(life, await mark(life));
   const [receiver] = await place.probes.query(
@@ -69,6 +83,7 @@ async function failOverDuringSwitch(life: Life): Promise<void> {
       const rows = await place.probes.query(server, 'app', text);
       if (rows.length === 0) throw new Error(`no rows on ${server}: ${text}`);
     });
+  if (standbys.length > 1) await suspendWalSenders(life, standby);
   // The socket's buffers take the switch record, but not a whole segment.
   await signal('STOP');
   const [end] = await life.sql(
@@ -77,16 +92,26 @@ async function failOverDuringSwitch(life: Life): Promise<void> {
   );
   const [lsn, file] = [String(end!['lsn']), String(end!['file'])];
   await untilTrue(primary, `select from pg_stat_replication where sent_lsn >= '${lsn}'`);
+  const wal = (server: string): string =>
+    join(place.swarm.volume(dataVolumeName(CLUSTER, server)), 'pgdata', 'pg_wal', file);
+  const original = readFileSync(wal(primary));
   await suspendWalSenders(life);
   await signal('CONT');
   await untilTrue(standby, `select where pg_last_wal_replay_lsn() >= '${lsn}'`);
-  const restart = await losePrimary(life);
-  const archive = place.swarm.volume(archiveVolumeName(CLUSTER, standby));
-  await life.until(`${standby} to archive ${file}`, () =>
-    readdirSync(archive, { recursive: true, encoding: 'utf8' }).some((path) =>
-      new RegExp(`/wal/\\w+/${file}-`).test(`/${path}`),
-    ),
+  const hash = truncateFileHash(createHash('sha256').update(original).digest('hex'));
+  const unsent = await place.probes.query(
+    primary,
+    'app',
+    `select from pg_stat_replication where sent_lsn - '${lsn}' between 0 and ${original.length / 2}`,
   );
+  // The kernel can enlarge the buffers so that they take the padding too.
+  if (unsent.length > 0) {
+    life.reached.add('a promotion without the padding of a segment');
+    // A recycled file has old WAL where the padding is missing.
+    overwrite(wal(standby), original.length - 1024);
+  }
+  const restart = await losePrimary(life);
+  for (const server of standbys) await untilArchived(life, server, `${file}-${hash}`);
   restart();
   await untilRejoined(life, primary);
 }
@@ -112,8 +137,11 @@ async function blockReplay(life: Life, random: Random): Promise<void> {
   for (const statement of [...writes, 'drop table report']) await life.sql('app', statement);
 }
 
-async function suspendWalSenders(life: Life): Promise<void> {
-  const rows = await life.sql('postgres', 'select pid from pg_stat_replication');
+async function suspendWalSenders(life: Life, except = ''): Promise<void> {
+  const rows = await life.sql(
+    'postgres',
+    `select pid from pg_stat_replication where application_name <> '${except}'`,
+  );
   const pids = rows.map(({ pid }) => String(pid)).join(' ');
   await life.place.swarm.container(life.primary).run('sh', '-c', `kill -STOP ${pids}`);
 }
