@@ -57,6 +57,12 @@ const HUNTS: readonly FixedLife[] = [
     'full.1 commit.1 boundary-failover.1 commit.2 verify.1',
   ),
   found(
+    'boundary-reconnect',
+    'a standby reconnects while it receives the padding of a switched segment',
+    '2,18,required,none,plain',
+    'full.1 commit.1 boundary-reconnect.1 commit.2 verify.1',
+  ),
+  found(
     'lost-tail',
     'crash recovery would miss a commit that is only off site',
     SINGLE,

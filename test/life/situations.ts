@@ -30,7 +30,7 @@ export const SITUATIONS = [
   'an accepted restore to a target within a backup',
   'a kill during a large write',
   'a failover from a primary that cannot start',
-  'a promotion without the padding of a segment',
+  'a segment without its padding',
   'damaged WAL',
   'an emptied pg_wal',
   'a lost end of pg_wal',

@@ -50,6 +50,7 @@ const THEMES = {
         'renew',
         'promote-by-hand',
         'boundary-failover',
+        'boundary-reconnect',
       ],
       [...CHECKS, 'abandoned'],
     ],
@@ -122,6 +123,7 @@ const NEEDS: Readonly<Record<string, (layout: Layout) => boolean>> = {
   'emptied-failover': ({ servers, durability }) => servers > 1 && durability === 'asynchronous',
   'boundary-failover': ({ servers, durability, isDelayed }) =>
     servers > 1 && !isDelayed && durability !== 'required',
+  'boundary-reconnect': ({ servers, isDelayed }) => servers > 1 && !isDelayed,
   roll: ({ durability }) => durability !== 'required',
   rekey: ({ store, durability }) => store === 'plain' && durability !== 'required',
   relocate: ({ servers }) => servers === 1,

@@ -188,10 +188,11 @@ describe('damaged WAL', () => {
 
   describe('after the switch record of a recycled file', () => {
     const recycled = Buffer.from(intact).fill('old WAL', 3064);
+    const PAGE = 8192;
     const promote = (): void =>
       writeFileSync(join(root, '00000002.history'), '1\t0/8000\tno recovery target specified\n');
-    const readArchived = async (archive: Archive): Promise<Buffer> => {
-      expect(await archive.fetchFile(fileAt(0), join(root, 'read'))).to.be.true;
+    const readArchived = async (archive: Archive, index = 0): Promise<Buffer> => {
+      expect(await archive.fetchFile(fileAt(index), join(root, 'read'))).to.be.true;
       return readFileSync(join(root, 'read'));
     };
 
@@ -209,22 +210,75 @@ describe('damaged WAL', () => {
       });
     }
 
-    it("does not conflict with the former primary's version", async () => {
-      promote();
-      const archive = openArchive(root, {});
-      await archive.put(fileAt(0), write(0, intact));
-      const path = write(0, recycled);
-      await Promise.all([archive.put(fileAt(0), path), archive.put(fileAt(0), path)]);
-      expect((await readArchived(archive)).equals(intact)).to.be.true;
-      expect(readFileSync(path).equals(intact)).to.be.true;
+    it("never makes a segment differ from the primary's version", async () => {
+      const anyPadding = fc.uint8Array({ minLength: 1, maxLength: 50 });
+      const property = fc.asyncProperty(anyWal, anyPadding, async ({ segments }, padding) => {
+        const last = segments.length - 1;
+        const written = segments[last]!;
+        // A standby receives whole pages.
+        const pages = Math.ceil((written.findLastIndex((byte) => byte !== 0) + 1) / PAGE);
+        const received = Buffer.from(written).fill(padding, pages * PAGE);
+        const archive = openArchive(mkdtempSync(join(root, 'volume')), {});
+        for (const [index, each] of segments.with(last, received).entries()) {
+          await archive.put(fileAt(index), write(index, each));
+        }
+        for (const each of [written, received]) await archive.put(fileAt(last), write(last, each));
+        expect((await readArchived(archive, last)).equals(written)).to.be.true;
+      });
+      await fc.assert(property, { numRuns: 50 });
     });
 
-    it('is kept if an earlier release has archived it', async () => {
-      promote();
+    it('is not archived from a stopped server', async () => {
+      write(0, recycled);
+      const archive = openArchive(root, {});
+      await archive.putUnfinished(null);
+      expect((await readArchived(archive)).equals(intact)).to.be.true;
+    });
+
+    it('is kept without a conflict if an earlier release has archived it', async () => {
       await openStore(root, false).put(fileAt(0), write(0, recycled));
       const archive = openArchive(root, {});
-      await archive.put(fileAt(0), write(0, recycled));
+      for (const each of [recycled, intact]) await archive.put(fileAt(0), write(0, each));
       expect((await readArchived(archive)).equals(recycled)).to.be.true;
+    });
+
+    it("is kept in a copy of a peer's file", async () => {
+      const archive = openArchive(root, { pg2: [recycled] });
+      for (let pass = 0; pass < 2; pass += 1) await archive.repair(new AbortController().signal);
+      expect((await archive.stored())!.locate(fileAt(0))).not.to.be.null;
+      expect((await readArchived(archive)).equals(recycled)).to.be.true;
+    });
+
+    it('does not make a conflict of a damaged segment that is submitted again', async () => {
+      const [first, second] = buildWal(DATABASE, FIRST, [17_000, 500]).segments;
+      const broken = withFlippedByte(second!, 200).fill('old WAL', PAGE);
+      const store = openStore(root);
+      await store.put(fileAt(0), write(0, first!));
+      const results = [];
+      for (const each of [broken, second!, broken]) {
+        results.push(await store.put(fileAt(1), write(1, each)));
+      }
+      expect(results).to.deep.equal(['damaged', 'stored', 'present']);
+    });
+
+    it('is not assumed if the end of a record only resembles a switch record', () => {
+      // The last 8 bytes of the first record are in the second segment, at offset 40.
+      const second = buildWal(DATABASE, FIRST, [16_304, 500, 9000]).segments[1]!;
+      second.writeUInt16LE(0x40, 40);
+      second.fill(0, 48, 52);
+      const scanned = Buffer.from(second);
+      const scanner = new SegmentScanner({ timeline: 1, number: 2 }, DATABASE);
+      scanner.pushAndClearPadding(scanned);
+      expect(scanner.finish().problem).to.equal('invalid record length at offset 48');
+      expect(scanned.equals(second)).to.be.true;
+    });
+
+    it('does not hide a conflict between different records', async () => {
+      const archive = openArchive(root, {});
+      await archive.put(fileAt(0), write(0, recycled));
+      const other = buildWal(DATABASE, FIRST, [976, 900]).segments[0]!;
+      const error = await archive.put(fileAt(0), write(0, other)).catch((each: unknown) => each);
+      expect(error).to.include({ code: 'ArchiveConflict' });
     });
   });
 

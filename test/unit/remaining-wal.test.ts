@@ -9,7 +9,6 @@ import {
   archiveUnfinishedSegments,
   findNewestWalTimeline,
 } from '../../src/instance/archive/remaining-wal';
-import { clearSegmentPadding } from '../../src/instance/archive/segment-padding';
 import { describeStoredWal, readOpenCopy } from '../../src/instance/archive/stored-wal';
 import { expect } from 'chai';
 import { formatLsn, lsnToBytes } from '../../src/core/postgres/lsn';
@@ -112,8 +111,7 @@ describe('the last segment of an ancestor timeline', () => {
     it(title, async () => {
       const { timeline = 2, fork = '0/3000000', wal = switched, status } = given;
       const walDirectory = join(volume, 'pg_wal');
-      const store: ArchiveStore = new ArchiveStore({
-        prepareSource: (source) => clearSegmentPadding(source, store, walDirectory),
+      const store = new ArchiveStore({
         ...database,
         volume,
         compression: 'none',
@@ -136,7 +134,7 @@ describe('the last segment of an ancestor timeline', () => {
       const stored = store.locate(file);
       expect(stored !== null && readFileSync(stored.path).equals(switched)).to.equal(isArchived);
       expect(stored !== null).to.equal(isArchived);
-      expect(readFileSync(path).equals(isArchived ? switched : wal)).to.equal(true);
+      expect(readFileSync(path).equals(wal)).to.equal(true);
       expect(store.losses.segments()).to.deep.equal([]);
     });
   }

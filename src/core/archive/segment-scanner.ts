@@ -97,9 +97,16 @@ export class SegmentScanner {
     };
   }
 
-  /** Whether a switch record has been read. The bytes after `validBytes` are then padding. */
-  get isSwitched(): boolean {
-    return this.#isSwitched;
+  /**
+   * Scans the next bytes, and zeroes those after a switch record, as the primary has done. A standby
+   * that replays the record before it has received that padding keeps the contents of a recycled file.
+   */
+  pushAndClearPadding(chunk: Uint8Array): void {
+    const start = this.#offset;
+    this.push(chunk);
+    if (this.#isSwitched && this.#problem === null) {
+      chunk.fill(0, Math.max(0, this.#validBytes - start));
+    }
   }
 
   /** Returns the result for a segment that should be complete. */
@@ -127,6 +134,15 @@ export class SegmentScanner {
       at = this.#offset - start;
     }
     this.#offset = start + chunk.length;
+    if (this.#isSwitched && this.#previousAt < 0) this.#confirmContinuedSwitch(chunk, start);
+  }
+
+  /** The end of an ordinary record can resemble that of a switch record, but more WAL follows it. */
+  #confirmContinuedSwitch(chunk: Uint8Array, start: number): void {
+    const [from, to] = [this.#validBytes, WAL_PAGE_BYTES].map((at) => Math.max(0, at - start));
+    if (chunk.subarray(from, to).some((byte) => byte !== 0)) {
+      this.#fail('invalid record length', this.#validBytes);
+    }
   }
 
   #beginPage(offset: number): void {

@@ -55,6 +55,7 @@ import {
 } from './volume-errors';
 import { damageNoteFile } from '../../core/archive/damaged-wal';
 import { moveDurably, salvageSegment, openCopyPath } from './salvage';
+import { hashWithoutPadding } from './segment-padding';
 import { SegmentChecker, type SegmentCheckerOptions, type WalSource } from './segment-checker';
 import { type Permitted } from '../../core/retention/permit';
 
@@ -75,8 +76,6 @@ export interface ArchiveStoreOptions {
   readonly mayDiffer: (file: WalFile) => boolean;
   /** If absent, only hashes are verified. This suffices for an archive that receives no new WAL. */
   readonly recordCheck?: Pick<SegmentCheckerOptions, 'mayBeUnfinished'>;
-  /** Called before `put` reads a file, and never concurrently for the same file. */
-  readonly prepareSource?: (source: WalSource) => Promise<void>;
   /** Called after a corrupt file has been quarantined. */
   readonly onCorrupt: (stored: StoredWalFile, because: string) => void;
 }
@@ -89,6 +88,11 @@ export interface ArchiveDiskSpace {
 export interface WalFileLocation {
   readonly stored: StoredWalFile;
   readonly path: string;
+}
+
+export interface PutOptions {
+  /** Keeps the padding of a segment from a different archive, so that its hash stays the same. */
+  readonly isArchived?: boolean;
 }
 
 type PutResult = 'stored' | 'present' | 'damaged';
@@ -147,17 +151,14 @@ export class ArchiveStore {
    * content, and throws `ArchiveConflict` if the content differs. A `damaged` segment is kept outside
    * the inventory. This is not an error, because it must not hold up later WAL.
    */
-  async put(file: WalFile, path: string): Promise<PutResult> {
+  async put(file: WalFile, path: string, options: PutOptions = {}): Promise<PutResult> {
     const name = formatWalFileName(file);
     return await this.#withFileLock(name, async () => {
-      await this.#options.prepareSource?.({ file, path }).catch((error: unknown) => {
-        throw isReadError(error) ? unreadableSourceError(path, error) : error;
-      });
       const source = await openSource(path);
       try {
         return await this.#withVolumeErrors(`could not store ${name}`, async () => {
           await this.#ensureOpen();
-          return await this.#putOpened(file, source, path);
+          return await this.#putOpened({ file, path }, source, options);
         });
       } finally {
         await source.close();
@@ -364,10 +365,14 @@ export class ArchiveStore {
     }
   }
 
-  async #putOpened(file: WalFile, source: FileHandle, path: string): Promise<PutResult> {
+  async #putOpened(
+    { file, path }: WalSource,
+    source: FileHandle,
+    options: PutOptions,
+  ): Promise<PutResult> {
     try {
       if (await this.#isAlreadyArchived(file, source, path)) return 'present';
-      const stored = await this.#store(file, source);
+      const stored = await this.#store(file, source, options);
       if (!this.has(file)) await this.#salvage(stored);
       return this.has(file) ? 'stored' : 'damaged';
     } catch (error) {
@@ -375,8 +380,8 @@ export class ArchiveStore {
     }
   }
 
-  async #store(file: WalFile, from: FileHandle): Promise<StoredWalFile> {
-    const writing = this.#write(file, from);
+  async #store(file: WalFile, from: FileHandle, options: PutOptions = {}): Promise<StoredWalFile> {
+    const writing = this.#write(file, from, options);
     this.#writing.add(writing);
     try {
       return await writing;
@@ -385,11 +390,17 @@ export class ArchiveStore {
     }
   }
 
-  async #write(file: WalFile, from: FileHandle): Promise<StoredWalFile> {
+  async #write(
+    file: WalFile,
+    from: FileHandle,
+    { isArchived }: PutOptions,
+  ): Promise<StoredWalFile> {
     const { compression, checker } = this;
     return await this.#withTemporaryFile(file, async (path) => {
       const scanner = checker?.createScanner(file) ?? null;
-      const sha256 = await writeSynced(path, from, compression, (chunk) => scanner?.push(chunk));
+      const sha256 = await writeSynced(path, from, compression, (chunk) =>
+        isArchived === true ? scanner?.push(chunk) : scanner?.pushAndClearPadding(chunk),
+      );
       const stored = { file, hash: truncateFileHash(sha256), compression };
       const add = async (): Promise<void> => {
         await this.#ensureSubdirectory(walSubdirectory(file));
@@ -452,7 +463,10 @@ export class ArchiveStore {
 
   /** Whether a different version of a file is explained by damage rather than by a second writer. */
   async #isDamagedVersion(file: WalFile, path: string, hash: string): Promise<boolean> {
-    if (this.#invalid.some((each) => each.hash === hash)) return true;
+    const cleared =
+      this.checker && (await hashWithoutPadding(this.checker, { file, path }, 'none'));
+    const hashes = [hash, truncateFileHash(cleared ?? hash)];
+    if (this.#invalid.some((each) => hashes.includes(each.hash))) return true;
     const damage = await this.checker?.checkFiles([{ file, path }]);
     if (damage?.suspects.length !== 0) return false;
     this.#options.onCorrupt({ file, hash, compression: 'none' }, damage.because);
@@ -467,7 +481,9 @@ export class ArchiveStore {
     const known = this.#catalogue.find(file);
     if (known.length === 0) return false;
     const hash = truncateFileHash((await computeFileDigest(source)).sha256);
-    const same = known.find((stored) => stored.hash === hash);
+    const same =
+      known.find((stored) => stored.hash === hash) ??
+      (await this.#findWithOtherPadding({ file, path }));
     if (same === undefined) {
       const others = await this.#filterExisting(known);
       if (others.length === 0 || this.#options.mayDiffer(file)) return false;
@@ -493,6 +509,17 @@ export class ArchiveStore {
     await syncFile(this.#pathOf(same));
     await syncDirectory(dirname(this.#pathOf(same)));
     return true;
+  }
+
+  async #findWithOtherPadding(source: WalSource): Promise<StoredWalFile | undefined> {
+    const { checker } = this;
+    const hash = checker && (await hashWithoutPadding(checker, source, 'none'));
+    if (checker === null || hash === null) return undefined;
+    for (const stored of await this.#filterExisting(this.#catalogue.find(source.file))) {
+      const archived = { file: source.file, path: this.#pathOf(stored) };
+      if ((await hashWithoutPadding(checker, archived, stored.compression)) === hash) return stored;
+    }
+    return undefined;
   }
 
   /**
@@ -622,12 +649,12 @@ async function writeSynced(
   path: string,
   from: FileHandle,
   compression: Compression,
-  onRead: (chunk: Buffer) => void,
+  prepare: (chunk: Buffer) => void,
 ): Promise<string> {
   const to = await open(path, 'wx', 0o600);
   try {
     const filter = getCompressCommand(compression);
-    const { sha256 } = await copyAndHashInput({ from, to, filter }, onRead);
+    const { sha256 } = await copyAndHashInput({ from, to, filter }, prepare);
     await to.sync();
     return sha256;
   } finally {

@@ -48,7 +48,7 @@ import {
 } from '../../core/postgres/settings';
 import { type Compression } from '../../core/spec/spec';
 import { readSystemChanges } from '../major-upgrade/earlier-archives';
-import { ArchiveStore, type ArchiveDiskSpace } from './archive-store';
+import { type PutOptions, ArchiveStore, type ArchiveDiskSpace } from './archive-store';
 import { Archiver, type RoleChangeStage, type LastArchivedFile } from './archiver';
 import { OpenSegmentArchiver, type TimestampedWalPosition } from './open-segment-archiver';
 import { type WalRetentionPort, type LocalWalInventory } from '../retention/retention';
@@ -73,7 +73,6 @@ import {
 } from './remaining-wal';
 import { ArchiveRepairer } from './repair';
 import { WalRestorer, type WalRestorerOptions } from './restorer';
-import { clearSegmentPadding } from './segment-padding';
 import { ArchiveScrubber, SCRUB_INTERVAL_MS } from './scrub';
 import { ArchiveReplayTracker } from './replay-tracker';
 import { describeStoredWal, readOpenCopy, readStoredWal } from './stored-wal';
@@ -504,9 +503,9 @@ export class Archive implements WalRetentionPort {
   }
 
   /** Archives a file that PostgreSQL does not pass to `archive_command`. */
-  async put(file: WalFile, path: string): Promise<void> {
+  async put(file: WalFile, path: string, options?: PutOptions): Promise<void> {
     if (this.#components === null) throw new Error('the WAL archive has not been opened yet');
-    await this.#components.store.put(file, path);
+    await this.#components.store.put(file, path, options);
   }
 
   /** Waits for PostgreSQL to archive a file. Returns false on timeout. */
@@ -765,7 +764,6 @@ export class Archive implements WalRetentionPort {
       mayDiffer: (file) =>
         file.kind === 'partial' || !this.#histories.isInHistory(file, segmentBytes),
       ...(this.#options.checksRecords === false ? {} : { recordCheck }),
-      prepareSource: (source) => clearSegmentPadding(source, store, walDirectory),
       onCorrupt: (stored, because) => {
         const file = formatStoredWalFileName(stored);
         log.error('Dropped a WAL file from the archive because it is corrupt or missing on disk', {

@@ -41,15 +41,13 @@ export async function computeFileDigest(file: FileHandle): Promise<FileDigest> {
   return digest.result;
 }
 
+/** `prepare` can modify each chunk before it is written and hashed. */
 export async function copyAndHashInput(
   copying: FileCopyOptions,
-  onRead?: ChunkHandler,
+  prepare?: ChunkHandler,
 ): Promise<FileDigest> {
   const digest = new DigestBuilder();
-  await copy(copying, (chunk) => {
-    digest.update(chunk);
-    onRead?.(chunk);
-  });
+  await copy(copying, (chunk) => digest.update(chunk), prepare);
   return digest.result;
 }
 
@@ -105,9 +103,14 @@ class DigestBuilder {
 
 type ChunkHandler = (chunk: Buffer) => void;
 
-async function copy({ from, to, filter }: FileCopyOptions, onRead: ChunkHandler): Promise<void> {
+async function copy(
+  { from, to, filter }: FileCopyOptions,
+  onRead: ChunkHandler,
+  prepare?: ChunkHandler,
+): Promise<void> {
   if (filter === null) {
     for await (const chunk of readChunks(from)) {
+      prepare?.(chunk);
       const written = writeWhole(to, chunk);
       onRead(chunk);
       await written;
@@ -117,6 +120,7 @@ async function copy({ from, to, filter }: FileCopyOptions, onRead: ChunkHandler)
   const process = new CompressionProcess(filter, to);
   try {
     for await (const chunk of readChunks(from)) {
+      prepare?.(chunk);
       const written = process.write(chunk);
       onRead(chunk);
       await written;

@@ -157,9 +157,9 @@ export class ArchiveRepairer {
   async #store(source: WalSource, store: ArchiveStore, download: Download): Promise<boolean> {
     const { histories, log } = this.#options;
     const { file, path } = source;
-    let result = await store.put(file, path);
+    let result = await store.put(file, path, { isArchived: true });
     if (result === 'damaged' && (await replaceNeighbours(source, store, download))) {
-      result = await store.put(file, path);
+      result = await store.put(file, path, { isArchived: true });
     }
     if (result === 'stored') {
       log.info('Fetched a missing WAL file from a peer', { file: formatWalFileName(file) });
@@ -192,7 +192,7 @@ async function replaceNeighbours(
     const { sha256 } = await computeFileDigest(handle).finally(async () => await handle.close());
     if (own === undefined || sha256.startsWith(own.hash)) continue;
     await store.invalidate(own, 'a record that it shares with an adjacent segment is invalid');
-    await store.put(file, path);
+    await store.put(file, path, { isArchived: true });
   }
   return true;
 }

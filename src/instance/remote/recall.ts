@@ -260,7 +260,7 @@ export class RecalledFiles {
           `the downloaded file ${name} is damaged`,
         );
       }
-      await this.#options.archive.put(file, path);
+      await this.#options.archive.put(file, path, { isArchived: true });
       await rm(path);
       const downloaded = source.locate(file);
       if (downloaded !== null) await rm(downloaded.path);

@@ -1,18 +1,13 @@
 /** The primary's node fails right after a commit. If the status reports "no data lost", that must be true. */
-import { createHash } from 'node:crypto';
-import { readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { truncateFileHash } from '../../../src/core/archive/stored-files';
-import { archiveVolumeName, dataVolumeName } from '../../../src/core/names';
+import { existsSync, writeFileSync } from 'node:fs';
 import { type Random } from '../../sim/kernel/random';
-import { eventually } from '../../support/eventually';
 import { claimsWritable } from '../checks/writable';
 import { Difference, type Life } from '../life';
 import { hasMark } from '../model/marks';
-import { CLUSTER } from '../place/place';
 import { readContents } from '../place/read';
-import { emptyWal, overwrite } from './damage';
+import { emptyWal } from './damage';
 import { mark, untilEverywhere } from './marks';
+import { suspendWalSenders, untilArchived, withholdPadding } from './padding';
 import { ordinarily, type Verb } from './verb';
 
 /** Waits for the failover, and returns a function that starts the former primary again. */
@@ -51,69 +46,30 @@ async function failover(life: Life, { isLagging = false, losesWal = false }): Pr
   if (isLost) await checkLossReported(life);
 }
 
-async function untilArchived(life: Life, server: string, stored: string): Promise<void> {
-  const archive = life.place.swarm.volume(archiveVolumeName(CLUSTER, server));
-  await life.until(`${server} to archive ${stored}`, () =>
-    readdirSync(archive, { recursive: true, encoding: 'utf8' }).some((path) =>
-      new RegExp(`/wal/\\w+/${stored}`).test(`/${path}`),
-    ),
-  );
-}
-
 /**
- * The standby replays a switch record, but does not receive the rest of that segment. Its timeline
- * therefore begins at a segment boundary, and its archive needs the unfinished segment. A second
+ * The new timeline begins at a segment boundary, and its archive needs the unfinished segment. A second
  * standby is behind, and streams that segment from the new primary.
  */
 async function failOverDuringSwitch(life: Life): Promise<void> {
-  const { place, primary } = life;
-  const { standbys } = life;
-  const [standby = ''] = standbys;
-  await life.sql('app', 'select pg_switch_wal()');
-  await untilEverywhere(life, await mark(life));
-  const [receiver] = await place.probes.query(
-    standby,
-    'app',
-    'select pid from pg_stat_wal_receiver',
-  );
-  const signal = (name: string): Promise<string> =>
-    place.swarm.container(standby).run('sh', '-c', `kill -${name} ${String(receiver!['pid'])}`);
-  const untilTrue = (server: string, text: string): Promise<void> =>
-    eventually(async () => {
-      const rows = await place.probes.query(server, 'app', text);
-      if (rows.length === 0) throw new Error(`no rows on ${server}: ${text}`);
-    });
-  if (standbys.length > 1) await suspendWalSenders(life, standby);
-  // The socket's buffers take the switch record, but not a whole segment.
-  await signal('STOP');
-  const [end] = await life.sql(
-    'app',
-    'select lsn::text, pg_walfile_name(lsn) as file from pg_switch_wal() lsn',
-  );
-  const [lsn, file] = [String(end!['lsn']), String(end!['file'])];
-  await untilTrue(primary, `select from pg_stat_replication where sent_lsn >= '${lsn}'`);
-  const wal = (server: string): string =>
-    join(place.swarm.volume(dataVolumeName(CLUSTER, server)), 'pgdata', 'pg_wal', file);
-  const original = readFileSync(wal(primary));
-  await suspendWalSenders(life);
-  await signal('CONT');
-  await untilTrue(standby, `select where pg_last_wal_replay_lsn() >= '${lsn}'`);
-  const hash = truncateFileHash(createHash('sha256').update(original).digest('hex'));
-  const unsent = await place.probes.query(
-    primary,
-    'app',
-    `select from pg_stat_replication where sent_lsn - '${lsn}' between 0 and ${original.length / 2}`,
-  );
-  // The kernel can enlarge the buffers so that they take the padding too.
-  if (unsent.length > 0) {
-    life.reached.add('a promotion without the padding of a segment');
-    // A recycled file has old WAL where the padding is missing.
-    overwrite(wal(standby), original.length - 1024);
-  }
+  const { primary, standbys } = life;
+  const { stored } = await withholdPadding(life, standbys[0]!);
   const restart = await losePrimary(life);
-  for (const server of standbys) await untilArchived(life, server, `${file}-${hash}`);
+  for (const server of standbys) await untilArchived(life, server, stored);
   restart();
   await untilRejoined(life, primary);
+}
+
+/** The standby reconnects after a switch record, and continues with the next segment. */
+async function reconnectDuringSwitch(life: Life): Promise<void> {
+  const standby = life.standbys[0]!;
+  const { stored, status, isCutOff, disconnect } = await withholdPadding(life, standby);
+  await disconnect();
+  await untilEverywhere(life, await mark(life));
+  // A restartpoint marks the segment in this way when it no longer needs it.
+  if (isCutOff) writeFileSync(`${status}.ready`, '');
+  await life.sql('app', 'select pg_switch_wal()');
+  await life.until(`${standby} to acknowledge ${stored}`, () => !existsSync(`${status}.ready`));
+  await untilArchived(life, standby, stored);
 }
 
 /** What the readers on the standbys run, and the statements on the primary that conflict with it. */
@@ -135,15 +91,6 @@ async function blockReplay(life: Life, random: Random): Promise<void> {
   life.say(`on the standbys: ${read}`);
   for (const standby of life.standbys) await life.place.sessions.query(standby, 'app', read);
   for (const statement of [...writes, 'drop table report']) await life.sql('app', statement);
-}
-
-async function suspendWalSenders(life: Life, except = ''): Promise<void> {
-  const rows = await life.sql(
-    'postgres',
-    `select pid from pg_stat_replication where application_name <> '${except}'`,
-  );
-  const pids = rows.map(({ pid }) => String(pid)).join(' ');
-  await life.place.swarm.container(life.primary).run('sh', '-c', `kill -STOP ${pids}`);
 }
 
 async function checkLossReported(life: Life): Promise<void> {
@@ -171,4 +118,5 @@ export const DAMAGING_FAILOVERS: Readonly<Record<string, Verb>> = {
     act: (life) => failover(life, { isLagging: true, losesWal: true }),
   },
   'boundary-failover': { weight: ordinarily(1), act: failOverDuringSwitch },
+  'boundary-reconnect': { weight: ordinarily(1), act: reconnectDuringSwitch },
 };
