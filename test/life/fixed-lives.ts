@@ -117,6 +117,12 @@ const HUNTS: readonly FixedLife[] = [
     'full.1 commit.1 failover.2599 promote-by-hand.2 commit.2 verify.1',
   ),
   found(
+    'stray-timeline-of-three',
+    'a third server takes over because the declared primary was promoted by hand',
+    '3,18,preferred,none,none',
+    'full.1 commit.1 failover.2599 promote-by-hand.4170 commit.2 verify.1',
+  ),
+  found(
     'stray-timeline-after-fencing',
     'a former primary whose lease has expired is promoted by hand',
     '2,17,asynchronous,none,none',

@@ -52,7 +52,7 @@ export async function untilWell(life: Life): Promise<void> {
 }
 
 /** A primary other than the declared one is normal after a failover, so it counts as healthy. */
-const isWell = (status: ClusterStatus, servers: readonly string[]): boolean =>
+export const isWell = (status: ClusterStatus, servers: readonly string[]): boolean =>
   isClusterRunningAsDeclared({
     ...status,
     conditions: status.conditions.filter(({ reason }) => reason !== KEPT),

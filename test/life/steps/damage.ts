@@ -23,6 +23,7 @@ import { findBackupFolder } from '../checks/retention';
 import { claimsWritable } from '../checks/writable';
 import { Difference, WAIT, type Life } from '../life';
 import { CLUSTER, LIST_BUCKET_EVERY_MS } from '../place/place';
+import { isWell } from '../settle';
 import { mark, untilEverywhere } from './marks';
 import { ordinarily, type Verb } from './verb';
 import { timelineHistoryFileName } from '../../../src/core/replication/timelines';
@@ -114,10 +115,10 @@ async function promoteByHand(life: Life, random: Random): Promise<void> {
   await life.until(
     "the archives to offer the primary's timeline",
     (status) =>
-      status.phase === 'Ready' &&
+      isWell(status, life.wanted.servers) &&
       // The operator switches back only to the declared primary.
       (status.primary === primary || primary !== declaredPrimary) &&
-      status.servers.every(({ name, streaming }) => streaming || name === status.primary) &&
+      (status.phase === 'Ready' || status.primary !== declaredPrimary) &&
       windows(status).every((each) => each === status.timeline),
   );
 }
