@@ -118,9 +118,9 @@ const HUNTS: readonly FixedLife[] = [
   ),
   found(
     'stray-timeline-of-three',
-    'a third server takes over because the declared primary was promoted by hand',
+    'a third server can take over while the declared primary is rewound',
     '3,18,preferred,none,none',
-    'full.1 commit.1 failover.2599 promote-by-hand.4170 commit.2 verify.1',
+    'full.1 failover.2599 traffic.5386 promote-by-hand.4170 commit.2 verify.1',
   ),
   found(
     'stray-timeline-after-fencing',
