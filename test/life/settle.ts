@@ -62,7 +62,7 @@ export const isWell = (status: ClusterStatus, servers: readonly string[]): boole
     name === status.primary ? state === 'running' : state.startsWith('streaming'),
   );
 
-const KEPT = 'PrimaryDiverged';
+export const KEPT = 'PrimaryDiverged';
 
 async function compare(life: Life): Promise<void> {
   const { place, primary, standbys, model } = life;

@@ -23,7 +23,7 @@ import { findBackupFolder } from '../checks/retention';
 import { claimsWritable } from '../checks/writable';
 import { Difference, WAIT, type Life } from '../life';
 import { CLUSTER, LIST_BUCKET_EVERY_MS } from '../place/place';
-import { isWell } from '../settle';
+import { isWell, KEPT } from '../settle';
 import { mark, untilEverywhere } from './marks';
 import { ordinarily, type Verb } from './verb';
 import { timelineHistoryFileName } from '../../../src/core/replication/timelines';
@@ -118,7 +118,7 @@ async function promoteByHand(life: Life, random: Random): Promise<void> {
       isWell(status, life.wanted.servers) &&
       // The operator switches back only to the declared primary.
       (status.primary === primary || primary !== declaredPrimary) &&
-      (status.phase === 'Ready' || status.primary !== declaredPrimary) &&
+      status.conditions.every((each) => each.status === 'True' || each.reason === KEPT) &&
       windows(status).every((each) => each === status.timeline),
   );
 }
