@@ -148,8 +148,9 @@ export class ArchiveStore {
 
   /**
    * Archives the file at `path`. Returns `present` if it is already archived with identical
-   * content, and throws `ArchiveConflict` if the content differs. A `damaged` segment is kept outside
-   * the inventory. This is not an error, because it must not hold up later WAL.
+   * content, apart from the padding after a switch record, and throws `ArchiveConflict` if the content
+   * differs. A `damaged` segment is kept outside the inventory. This is not an error, because it must
+   * not hold up later WAL.
    */
   async put(file: WalFile, path: string, options: PutOptions = {}): Promise<PutResult> {
     const name = formatWalFileName(file);
