@@ -95,9 +95,10 @@ export class ImportingServer {
   async becomeIsolatedStandby(): Promise<void> {
     const { leader, name, instance } = this;
     const systemIdentifier = await this.sql('select system_identifier from pg_control_system()');
+    // The instance manager looks for this file when PostgreSQL exits, so it must exist by then.
+    writeFileSync(join(instance.volume, 'pgdata/standby.signal'), '');
     leader.assign(name, { kind: 'stop', because: 'test' });
     await leader.until(name, ({ postgres }) => postgres.state === 'stopped');
-    writeFileSync(join(instance.volume, 'pgdata/standby.signal'), '');
     const upstream = { server: 'lost', host: '127.0.0.1', port: 1, slot: 'lost', systemIdentifier };
     const task = { kind: 'standby', upstream, slots: [], sync: null, restartFor: null } as const;
     leader.assign(name, task, { settings: this.settings });
