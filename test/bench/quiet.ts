@@ -9,7 +9,7 @@ import { json } from 'node:stream/consumers';
 import { Command, Option } from 'commander';
 import { dump, load } from 'js-yaml';
 import { type Notification } from '../../src/core/notifications/types';
-import { deployPrometheus } from '../e2e/deploy-prometheus';
+import { deployPrometheus, removePrometheus } from '../e2e/deploy-prometheus';
 import { type Deployment } from '../e2e/deployment';
 import { findPrometheus } from '../integration/support/prometheus';
 import { note, step } from '../lab/progress';
@@ -123,7 +123,7 @@ async function main(options: Options): Promise<void> {
   console.log(`${done} tasks, ${heartbeats} heartbeats, ${acknowledged} writes, ${lost} lost`);
   console.log([`${alarms.length} alerts and notifications`, ...alarms].join('\n'));
   await deployment.clear();
-  await deployment.docker(['service', 'rm', 'prometheus']);
+  await removePrometheus(deployment);
   await deployment.mustPgswarm('install', '--no-notify');
   if (alarms.length > 0 || lost > 0 || heartbeats === 0) process.exitCode = 1;
 }

@@ -10,6 +10,12 @@ const SERVICE = 'prometheus';
 const PORT = 9090;
 const HOME = '/prometheus';
 
+/** Removes the service if it exists. While it is attached, `pgswarm_control` cannot be removed. */
+export async function removePrometheus(deployment: Deployment): Promise<void> {
+  const names = await deployment.docker(['service', 'ls', '--format={{.Name}}']);
+  if (names.split('\n').includes(SERVICE)) await deployment.docker(['service', 'rm', SERVICE]);
+}
+
 /** `programs` is the directory with the Prometheus binary. Any earlier service is replaced. */
 export async function deployPrometheus(
   deployment: Deployment,
@@ -19,7 +25,7 @@ export async function deployPrometheus(
   const { lab } = deployment;
   const docker = (...args: readonly string[]): Promise<string> =>
     run(['docker', '-H', lab.docker('n1'), ...args]);
-  await deployment.docker(['service', 'rm', SERVICE]).catch(() => undefined);
+  await removePrometheus(deployment);
   // This container is never started. It only serves to copy local files into the volume.
   const holder = await docker('create', '-v', `${SERVICE}:${HOME}`, productImage);
   const configuration = deployment.file(

@@ -11,7 +11,7 @@ import { eventually } from '../support/eventually';
 import { Writer } from '../support/writer';
 import { Deployment } from './deployment';
 import { openPage } from './page-visitor';
-import { deployPrometheus } from './deploy-prometheus';
+import { deployPrometheus, removePrometheus } from './deploy-prometheus';
 
 const PAIR = readFileSync(join(__dirname, '../../examples/pair.yaml'), 'utf8');
 const CLUSTER = 'orders';
@@ -30,6 +30,8 @@ describe('a pair on a real Swarm', function () {
     this.timeout(900_000);
     deployment = await Deployment.open();
   });
+
+  after(() => removePrometheus(deployment));
 
   /** Applies the pair with this primary and waits until it is ready. */
   async function declare(primary: string, more = ''): Promise<void> {
