@@ -15,6 +15,7 @@ describe('clusters whose faults stay in place', () => {
 
   for (const [seed, title] of [
     [445033, 'return to a diverged former primary if its successor has acknowledged nothing'],
+    [485527, 'name the forced promotion if the only standby with confirmed WAL fails too'],
     [500147, 'promote a requested server that only another operator can hear'],
     [500451, 'name the forced promotion while the leader keeps changing'],
     [500770, 'predict no failover that depends on operators without an overlay network'],

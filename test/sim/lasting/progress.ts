@@ -32,11 +32,17 @@ export class Progress {
   readonly #open: OpenFault[];
   #decided: (Extract<WorldEvent, { kind: 'decided' }> & { readonly atMs: number }) | null = null;
   #commit: { readonly at: Position; readonly atMs: number } | null = null;
+  /** The end of the WAL that the previous primary may have acknowledged before a failover. */
+  #confirmed: Position | null = null;
 
   constructor(world: World, open: OpenFault[]) {
     this.#world = world;
     this.#open = open;
     world.listen((event, atMs) => {
+      if (event.kind === 'state' && event.before !== null) {
+        const { before, after } = event;
+        if (after.term !== before.term) this.#confirmed = findConfirmedEnd(world, before, after);
+      }
       if (event.kind === 'decided') this.#decided = { ...event, atMs };
       if (event.kind === 'acknowledged') this.#commit = { at: event.at, atMs };
     });
@@ -160,6 +166,7 @@ export class Progress {
       data?.isStandby === true &&
       (state.sync.wanted !== null || end.branch.timeline >= (state.timeline ?? 0)) &&
       contains(end, this.#commit!.at) &&
+      (this.#confirmed === null || contains(end, this.#confirmed)) &&
       contains(end, survivors[0]!.end);
     return mode === 'automatic' && survivors.some(isFit) && haveQuorums(state, names);
   }
@@ -205,6 +212,28 @@ export class Progress {
     world.changeState((state) => ({ ...state, request, refusal: null }));
     world.swarm.announce('config', specRecordName(world.cluster));
   }
+}
+
+/**
+ * The end of the WAL that a failover's new primary shares with enough synchronous standbys of the old
+ * one. No operator can tell whether that WAL contains commits, so a later candidate needs all of it.
+ */
+function findConfirmedEnd(
+  world: World,
+  { sync }: ClusterState,
+  { change, primary }: ClusterState,
+): Position | null {
+  const endOf = (name: string): Position | null => {
+    const postgres = world.server(name)?.node.postgres;
+    return postgres?.data == null ? null : postgres.end;
+  };
+  const chosen = endOf(primary ?? '');
+  if (change?.kind !== 'failover' || sync.wanted === null || chosen === null) return null;
+  const ends = sync.wanted.names
+    .flatMap((name) => endOf(name) ?? [])
+    .filter((end) => contains(chosen, end))
+    .toSorted((a, b) => b.lsn - a.lsn);
+  return ends[sync.wanted.number - 1] ?? null;
 }
 
 /** Whether these servers can exclude the primary, and include one that confirmed each commit. */
