@@ -1148,6 +1148,33 @@ describe('a promotion with --primary-is-dead after the loss of two synchronous s
   });
 });
 
+describe('a failover whose chosen server fails before its promotion', () => {
+  /** pg2 is chosen because it has more WAL than pg3, and then falls silent. */
+  function evaluate(names: readonly string[]): ReturnType<typeof evaluateFailoverCandidates> {
+    const set = { number: 1, names };
+    const ahead = withDurability(answering(answered, 'pg2', near), REQUIRED);
+    const guaranteed = withState(ahead, {
+      sync: { wanted: set, guaranteed: set, barrier: null },
+    });
+    const chosen = afterRecord(guaranteed);
+    expect(chosen.state!.primary).to.equal('pg2');
+    const failed = granted(withReport(chosen, 'pg2', null), OVER);
+    return evaluateFailoverCandidates(buildClusterView(failed, failed.state!));
+  }
+
+  it('falls back to the only synchronous standby, which has every acknowledged commit', () => {
+    expect(evaluate(['pg3']).eligible.map(({ server }) => server.name)).to.deep.equal(['pg3']);
+  });
+
+  it('rejects the other standby if the chosen server may have confirmed commits alone', () => {
+    const { eligible, rejected } = evaluate(['pg2', 'pg3']);
+    expect(eligible).to.deep.equal([]);
+    expect(rejected.find(({ server }) => server === 'pg3')?.because).to.equal(
+      'the server lacks WAL that the new primary had when it was chosen',
+    );
+  });
+});
+
 describe('decisions across timelines', () => {
   const viewOf = (situation: ClusterSnapshot): ClusterView =>
     buildClusterView(situation, situation.state!);
