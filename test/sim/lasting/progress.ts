@@ -164,9 +164,10 @@ export class Progress {
     const isFit = ({ server, end, data }: Postgres): boolean =>
       priorities[server] !== 0 &&
       data?.isStandby === true &&
-      (state.sync.wanted !== null || end.branch.timeline >= (state.timeline ?? 0)) &&
+      (state.sync.wanted === null
+        ? end.branch.timeline >= (state.timeline ?? 0)
+        : this.#confirmed === null || contains(end, this.#confirmed)) &&
       contains(end, this.#commit!.at) &&
-      (this.#confirmed === null || contains(end, this.#confirmed)) &&
       contains(end, survivors[0]!.end);
     return mode === 'automatic' && survivors.some(isFit) && haveQuorums(state, names);
   }
