@@ -83,6 +83,17 @@ describe('the archive store', () => {
     });
   }
 
+  it('marks no file as damaged if reads to the same destination overlap', async () => {
+    const bytes = segment();
+    const store = newStore('gzip');
+    await store.put(file(NAME), await handOver(NAME, bytes));
+    const destination = join(place, 'back');
+    const reads = Array.from({ length: 8 }, async () => await store.get(file(NAME), destination));
+    expect(await Promise.all(reads)).to.deep.equal(reads.map(() => true));
+    expect((await readFile(destination)).equals(bytes)).to.equal(true);
+    expect(corrupt).to.deep.equal([]);
+  });
+
   it('keeps each kind of file in its folder, and lists them all', async () => {
     const names = [
       '00000002.history',

@@ -23,6 +23,7 @@ import {
   type FileHandle,
 } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { KeyedQueue } from '../../adapters/keyed-queue';
 import { fallbackIfNotFound, pathExists } from '../../adapters/files/missing';
 import { syncDirectory, syncFile } from '../../adapters/postgres/durable-files';
 import { type SegmentInventory } from '../../core/archive/types';
@@ -118,8 +119,13 @@ export class ArchiveStore {
   #wasOpened = false;
   /** WAL subdirectories whose creation has already been synced to disk. */
   readonly #folders = new Set<string>();
-  /** The latest operation on each file, used to serialize access to that file. */
-  readonly #fileOperations = new Map<string, Promise<unknown>>();
+  /** Serializes access to each file. */
+  readonly #fileOperations = new KeyedQueue();
+  /**
+   * Extractions to the same destination share a temporary file. If they overlapped, one could hash
+   * the other's incomplete output, and an intact file would be quarantined.
+   */
+  readonly #destinations = new KeyedQueue();
   /** Writes in progress in `incoming`. */
   readonly #writing = new Set<Promise<unknown>>();
   #puts = 0;
@@ -154,7 +160,7 @@ export class ArchiveStore {
    */
   async put(file: WalFile, path: string, options: PutOptions = {}): Promise<PutResult> {
     const name = formatWalFileName(file);
-    return await this.#withFileLock(name, async () => {
+    return await this.#fileOperations.run(name, async () => {
       const source = await openSource(path);
       try {
         return await this.#withVolumeErrors(`could not store ${name}`, async () => {
@@ -187,7 +193,7 @@ export class ArchiveStore {
    */
   async verify(stored: StoredWalFile): Promise<boolean> {
     const name = formatWalFileName(stored.file);
-    return await this.#withFileLock(name, async () => {
+    return await this.#fileOperations.run(name, async () => {
       await this.open();
       return await this.#withVolumeErrors(
         `could not read ${name}`,
@@ -198,7 +204,7 @@ export class ArchiveStore {
 
   /** Removes a segment from the inventory, because a different version has proved to be the intact one. */
   async invalidate(stored: StoredWalFile, because: string): Promise<void> {
-    await this.#withFileLock(formatWalFileName(stored.file), async () => {
+    await this.#fileOperations.run(formatWalFileName(stored.file), async () => {
       if (this.#catalogue.includes(stored)) await this.#setAside(this.locationOf(stored), because);
     });
   }
@@ -295,7 +301,7 @@ export class ArchiveStore {
    */
   async remove(file: Permitted<WalFile>): Promise<void> {
     const name = formatWalFileName(file);
-    await this.#withFileLock(name, async () => {
+    await this.#fileOperations.run(name, async () => {
       await this.#withVolumeErrors(`could not delete ${name}`, async () => {
         await this.#ensureOpen();
         for (const stored of this.#catalogue.find(file)) {
@@ -539,9 +545,12 @@ export class ArchiveStore {
   async #extract(stored: StoredWalFile, destination: string): Promise<boolean> {
     const { segmentBytes } = this.#options;
     const path = this.#pathOf(stored);
-    const because = await extractWalFile({ path, stored, destination, segmentBytes }).catch(
-      async (error: unknown) => await this.#describeMissingFile(error, path),
-    );
+    const because = await this.#destinations
+      .run(
+        destination,
+        async () => await extractWalFile({ path, stored, destination, segmentBytes }),
+      )
+      .catch(async (error: unknown) => await this.#describeMissingFile(error, path));
     if (because === null) return true;
     await this.#reject(stored, because);
     return false;
@@ -607,17 +616,6 @@ export class ArchiveStore {
     });
     await syncDirectory(wal);
     this.#folders.add(folder);
-  }
-
-  async #withFileLock<T>(name: string, work: () => Promise<T>): Promise<T> {
-    const before = this.#fileOperations.get(name) ?? Promise.resolve();
-    const operation = before.then(work, work);
-    this.#fileOperations.set(name, operation);
-    try {
-      return await operation;
-    } finally {
-      if (this.#fileOperations.get(name) === operation) this.#fileOperations.delete(name);
-    }
   }
 
   /**

@@ -13,6 +13,7 @@ import {
   formatWalFileName,
   type WalFile,
 } from '../../core/archive/wal-files';
+import { KeyedQueue } from '../../adapters/keyed-queue';
 import { createTimeoutSignal } from '../../adapters/timeout';
 import { errorMessage } from '../../core/errors';
 import { type ArchiveStore } from './archive-store';
@@ -77,6 +78,7 @@ interface RequestLimits {
 export class WalRestorer {
   readonly #options: WalRestorerOptions;
   readonly #spool: WalSpool;
+  readonly #destinations = new KeyedQueue();
   /** The segments to prefetch. */
   #ahead: readonly WalFile[] = [];
   readonly #running = new Set<Promise<void>>();
@@ -102,26 +104,14 @@ export class WalRestorer {
 
   /**
    * Handles one restore_command request. `disconnected` is aborted when PostgreSQL stops waiting.
+   * PostgreSQL uses the same path for every segment, so an abandoned request must end before the
+   * next one starts. Otherwise, it could replace the file that the next request delivered.
    */
-  async restore({ verb, file, path }: WalRequest, disconnected: AbortSignal): Promise<WalResponse> {
-    if (!this.#options.isInHistory(file)) return NOT_FOUND_RESPONSE;
-    const isSegment = file.kind === 'segment';
-    // A `recover` request for a segment always gets the full timeout. That verb is used when
-    // PostgreSQL would treat a missing segment as the end of WAL.
-    const isInPgWal =
-      isSegment &&
-      verb === 'restore' &&
-      (await this.#canFallBackToPgWal(formatWalFileName(file), path));
-    const limitMs = isSegment && !isInPgWal ? SEGMENT_MAX_MS : SHORT_TIMEOUT_MS;
-    const answer = await this.#fetchFile(file, path, { limitMs, disconnected });
-    if (answer.kind === 'done') {
-      this.#prefetchAfter(file);
-      await this.#options.prepare?.(path, formatWalFileName(file));
-    }
-    if (answer.kind !== 'later') this.#lastError = null;
-    return answer.kind === 'later' && verb === 'restore'
-      ? this.#deduplicateError(answer.because)
-      : answer;
+  async restore(request: WalRequest, disconnected: AbortSignal): Promise<WalResponse> {
+    return await this.#destinations.run(
+      request.path,
+      async () => await this.#answer(request, disconnected),
+    );
   }
 
   /** Aborts pending peer requests before a promotion or a shutdown. */
@@ -142,6 +132,27 @@ export class WalRestorer {
   async close(): Promise<void> {
     this.stopPrefetching();
     await Promise.all(this.#running);
+  }
+
+  async #answer({ verb, file, path }: WalRequest, disconnected: AbortSignal): Promise<WalResponse> {
+    if (!this.#options.isInHistory(file)) return NOT_FOUND_RESPONSE;
+    const isSegment = file.kind === 'segment';
+    // A `recover` request for a segment always gets the full timeout. That verb is used when
+    // PostgreSQL would treat a missing segment as the end of WAL.
+    const isInPgWal =
+      isSegment &&
+      verb === 'restore' &&
+      (await this.#canFallBackToPgWal(formatWalFileName(file), path));
+    const limitMs = isSegment && !isInPgWal ? SEGMENT_MAX_MS : SHORT_TIMEOUT_MS;
+    const answer = await this.#fetchFile(file, path, { limitMs, disconnected });
+    if (answer.kind === 'done') {
+      this.#prefetchAfter(file);
+      await this.#options.prepare?.(path, formatWalFileName(file));
+    }
+    if (answer.kind !== 'later') this.#lastError = null;
+    return answer.kind === 'later' && verb === 'restore'
+      ? this.#deduplicateError(answer.because)
+      : answer;
   }
 
   async #fetchFile(file: WalFile, path: string, limits: RequestLimits): Promise<WalResponse> {

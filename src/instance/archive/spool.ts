@@ -1,12 +1,15 @@
 /** A directory of prefetched, verified segments. */
 import { copyFile, mkdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { KeyedQueue } from '../../adapters/keyed-queue';
 import { getErrno } from './volume-errors';
 
 export class WalSpool {
   readonly directory: string;
   /** Pending and completed fetches. Each promise resolves to true if the fetch succeeded. */
   readonly #files = new Map<string, Promise<boolean>>();
+  /** A discarded fetch keeps running, so a later fetch of the same file must wait for it. */
+  readonly #operations = new KeyedQueue();
 
   constructor(directory: string) {
     this.directory = directory;
@@ -30,7 +33,12 @@ export class WalSpool {
   async fill(name: string, fetchFile: (path: string) => Promise<boolean>): Promise<boolean> {
     // A failed prefetch is retried when PostgreSQL requests the file, and any error is reported
     // then.
-    const fetching = fetchFile(this.pathOf(name)).catch(() => false);
+    const fetching: Promise<boolean> = this.#operations
+      .run(
+        name,
+        async () => this.#files.get(name) === fetching && (await fetchFile(this.pathOf(name))),
+      )
+      .catch(() => false);
     this.#files.set(name, fetching);
     const wasFetched = await fetching;
     if (this.#files.get(name) === fetching && !wasFetched) this.#files.delete(name);
@@ -43,19 +51,22 @@ export class WalSpool {
    */
   async take(name: string, destination: string): Promise<boolean> {
     const fetching = this.#files.get(name);
-    if (fetching === undefined || !(await fetching)) return false;
-    this.#files.delete(name);
-    return await moveFileIfExists(this.pathOf(name), destination);
+    if (fetching === undefined) return false;
+    return await this.#operations.run(name, async () => {
+      if (!(await fetching) || this.#files.get(name) !== fetching) return false;
+      this.#files.delete(name);
+      return await moveFileIfExists(this.pathOf(name), destination);
+    });
   }
 
   async keepOnly(names: readonly string[]): Promise<void> {
-    for (const [name, fetching] of [...this.#files]) {
-      if (names.includes(name)) continue;
-      this.#files.delete(name);
-      await fetching;
-      // A new fetch of the same file may have started in the meantime.
-      if (!this.#files.has(name)) await rm(this.pathOf(name), { force: true });
-    }
+    const unwanted = this.names.filter((name) => !names.includes(name));
+    await Promise.all(unwanted.map(async (name) => await this.#discard(name)));
+  }
+
+  async #discard(name: string): Promise<void> {
+    this.#files.delete(name);
+    await this.#operations.run(name, async () => await rm(this.pathOf(name), { force: true }));
   }
 }
 
