@@ -2,6 +2,8 @@
  * Records file system operations, and can simulate a crash at any operation by never completing it.
  */
 import { promises as files } from 'node:fs';
+import sinon from 'sinon';
+import { KeyedQueue } from '../../src/adapters/keyed-queue';
 
 export interface Ending {
   /** Steps are numbered from 1. */
@@ -28,11 +30,16 @@ export class FileSteps {
   readonly #originals = new Map<string, Call>();
   /** Closes the open files, as the kernel would for a killed process. */
   readonly #closing: Call[] = [];
+  readonly #sandbox = sinon.createSandbox();
   #reach: () => void = () => undefined;
 
   constructor(ending: Ending | null = null) {
     this.#ending = ending;
     this.reached = new Promise((resolve) => (this.#reach = resolve));
+    // The queues of a killed process end with it, so the operation that never completes must hold none.
+    if (ending !== null) {
+      this.#sandbox.stub(KeyedQueue.prototype, 'run').callsFake((_, work) => work());
+    }
     for (const name of NAMES) {
       const original = CALLS[name]!;
       this.#originals.set(name, original);
@@ -53,6 +60,7 @@ export class FileSteps {
   }
 
   async restore(): Promise<void> {
+    this.#sandbox.restore();
     for (const [name, original] of this.#originals) CALLS[name] = original;
     for (const close of this.#closing) await close().catch(() => undefined);
   }

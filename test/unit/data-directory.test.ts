@@ -6,6 +6,7 @@ import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { writeFileDurably } from '../../src/adapters/postgres/durable-files';
 import { type InstanceSettings } from '../../src/core/protocol';
 import { renderHba } from '../../src/core/postgres/hba-file';
 import {
@@ -67,6 +68,15 @@ describe('configuration files in the data directory', () => {
     await write('right again', works);
     expect(await restorePreviousHbaFile(directory)).to.equal(false);
     expect(await hba()).to.equal('right again');
+  });
+
+  it('have the last text after overlapping writes', async () => {
+    const path = join(directory, 'file');
+    await writeFileDurably(path, 'short');
+    const texts = ['a much longer text', 'another text', 'short'];
+    await Promise.all(texts.map(async (text) => await writeFileDurably(path, text)));
+    expect(await readFile(path, 'utf8')).to.equal('short');
+    expect(await readdir(directory)).to.deep.equal(['file']);
   });
 
   it('never contain rejected settings', async () => {

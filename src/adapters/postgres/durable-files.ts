@@ -2,29 +2,40 @@
 import { mkdir, open, readdir, readFile, rename, unlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fallbackIfNotFound } from '../files/missing';
+import { KeyedQueue } from '../keyed-queue';
 
 /**
  * Files that may already have been renamed into place, but whose parent directory has not been
  * synced yet.
  */
 const unsyncedPaths = new Set<string>();
+/** Writes to the same path share a temporary file, so they must not overlap. */
+const writes = new KeyedQueue();
 
 /**
  * Writes and syncs a temporary file, renames it atomically (rename(2)), and syncs the directory to
  * make the rename durable. Returns false without writing if the file already has this content.
  */
 export async function writeFileDurably(path: string, text: string, mode = 0o600): Promise<boolean> {
-  if ((await readTextFileIfExists(path)) === text && !unsyncedPaths.has(path)) return false;
-  await writeLargeFileDurably(path, [text], mode);
-  return true;
+  return await writes.run(path, async () => {
+    if ((await readTextFileIfExists(path)) === text && !unsyncedPaths.has(path)) return false;
+    await replaceFile(path, [text], mode);
+    return true;
+  });
 }
+
+type Pieces = Iterable<string | Uint8Array> | AsyncIterable<string>;
 
 /** Like `writeFileDurably`, for content that should not be held in memory in one piece. */
 export async function writeLargeFileDurably(
   path: string,
-  pieces: Iterable<string | Uint8Array> | AsyncIterable<string>,
+  pieces: Pieces,
   mode = 0o600,
 ): Promise<void> {
+  await writes.run(path, async () => await replaceFile(path, pieces, mode));
+}
+
+async function replaceFile(path: string, pieces: Pieces, mode: number): Promise<void> {
   const temporary = `${path}.new`;
   const file = await open(temporary, 'w', mode);
   try {

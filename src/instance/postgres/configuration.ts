@@ -2,6 +2,7 @@
  * Validates, writes and reloads the assigned settings, and rolls them back if PostgreSQL fails to
  * start with them.
  */
+import { KeyedQueue } from '../../adapters/keyed-queue';
 import { checkHba, checkSettings } from '../../adapters/postgres/check-configuration';
 import { readHotStandbyLimits } from '../../adapters/postgres/control-data';
 import { errorMessage, OperatingError } from '../../core/errors';
@@ -23,6 +24,12 @@ import { type LocalState } from '../local-state';
 import { findOperatorNetworks } from '../operator-networks';
 import { type ActionContext, type ActionDependencies } from '../action-context';
 import { dataDirectory } from '../volume/volume';
+
+/**
+ * Serializes the updates of a running server's pg_hba.conf, by data directory. Otherwise, one update
+ * could remove the last valid version before the other has been validated.
+ */
+const hbaUpdates = new KeyedQueue();
 
 /**
  * Writes the assigned settings and calls `use` to put them into effect. Returns the settings if the
@@ -54,15 +61,17 @@ export async function reconfigurePostgres(
 ): Promise<void> {
   const { environment, postgres, state } = context;
   await context.endpoints.waitForNarrowedAccess();
-  let settings: InstanceSettings;
-  try {
-    settings = await applyAssignedSettings(context, async () => {
-      if (acceptsConnections(postgres.report)) await checkHba(postgres.connection);
-    });
-  } catch (error) {
-    await hasFormerSettings(error, dataDirectory(environment.dataVolume));
-    throw error;
-  }
+  const directory = dataDirectory(environment.dataVolume);
+  const settings = await hbaUpdates.run(directory, async () => {
+    try {
+      return await applyAssignedSettings(context, async () => {
+        if (acceptsConnections(postgres.report)) await checkHba(postgres.connection);
+      });
+    } catch (error) {
+      await hasFormerSettings(error, directory);
+      throw error;
+    }
+  });
   await postgres.reload();
   state.set({ settingsApplied: settings });
 }
@@ -169,16 +178,26 @@ export const loadPrimaryParameterLimits = async (
 ): Promise<HotStandbyLimits> =>
   (await hasStandbySignal(directory)) ? await readHotStandbyLimits(directory, binDirectory) : {};
 
-/** Allows superuser logins from the operators' networks. */
+/**
+ * Allows superuser logins from the operators' networks. If PostgreSQL refuses the assigned rules,
+ * the previous ones remain, and may already allow the login. `reconfigurePostgres` reports the refusal.
+ */
 export async function allowSuperuserLogins(
   context: ActionDependencies<'environment' | 'postgres' | 'state'>,
 ): Promise<void> {
   const { environment, postgres, state } = context;
   state.set({ superuserNetworks: await findOperatorNetworks(environment.operators) });
   const directory = dataDirectory(environment.dataVolume);
-  await writeHbaFile(directory, await renderAssignedHba(context), async () => {
-    await postgres.reload();
+  await hbaUpdates.run(directory, async () => {
+    try {
+      await writeHbaFile(directory, await renderAssignedHba(context), async () => {
+        await checkHba(postgres.connection);
+      });
+    } catch (error) {
+      if (!(await hasFormerSettings(error, directory))) throw error;
+    }
   });
+  await postgres.reload();
 }
 
 /** Renders `pg_hba.conf` for the current assignment. */
