@@ -88,7 +88,10 @@ describe('the archive store', () => {
     const store = newStore('gzip');
     await store.put(file(NAME), await handOver(NAME, bytes));
     const destination = join(place, 'back');
-    const reads = Array.from({ length: 8 }, async () => await store.get(file(NAME), destination));
+    const reads = Array.from(
+      { length: 8 },
+      async () => await newStore().get(file(NAME), destination),
+    );
     expect(await Promise.all(reads)).to.deep.equal(reads.map(() => true));
     expect((await readFile(destination)).equals(bytes)).to.equal(true);
     expect(corrupt).to.deep.equal([]);

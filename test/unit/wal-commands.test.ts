@@ -447,6 +447,13 @@ describe('archive_command and restore_command', () => {
         await expectTimeout(FULL_MS, segmentName(1));
       });
 
+      it('uses the full timeout although the spool expires during the request', async () => {
+        own.set(HISTORY, 'history');
+        await restore(HISTORY);
+        await clock.tickAsync(FULL_MS / 2);
+        await expectTimeout(FULL_MS, segmentName(1), 'recover');
+      });
+
       it('uses the full timeout during archive recovery, even if pg_wal has the segment', async () => {
         await expectTimeout(FULL_MS, segmentName(1), 'recover');
       });
@@ -463,6 +470,50 @@ describe('archive_command and restore_command', () => {
       await until(() => asked.length === 2);
       gone.abort();
       expect(await second).to.match(/^later/);
+    });
+
+    describe('while a request waits for a prefetch from a peer that hangs', () => {
+      let client: AbortController;
+      let waiting: Promise<WalResponse>;
+
+      beforeEach(async () => {
+        freezeTimeouts(sandbox);
+        own.set(segmentName(1), 'segment 1');
+        peerAnswer = async () => await new Promise(() => undefined);
+        await restore(segmentName(1));
+        await until(() => asked.includes(segmentName(2)));
+        client = new AbortController();
+        const path = join(place, 'RECOVERYXLOG');
+        waiting = restorer.restore(
+          { verb: 'recover', file: file(segmentName(2)), path },
+          client.signal,
+        );
+        await inSpool();
+      });
+
+      it('answers the next request if that client has disconnected', async () => {
+        client.abort();
+        expect(await restore(segmentName(1))).to.equal('segment 1');
+      });
+
+      it('ends the request on an abort', async () => {
+        restorer.abortPeerRequests();
+        expect((await waiting).kind).to.equal('later');
+      });
+    });
+
+    it('prefetches nothing for a request that ends after the restorer was closed', async () => {
+      own.set(segmentName(1), 'segment 1');
+      const request = {
+        verb: 'recover',
+        file: file(segmentName(1)),
+        path: join(place, 'last'),
+      } as const;
+      const answering = restorer.restore(request, nobodyLeft);
+      await restorer.close();
+      expect((await answering).kind).to.equal('done');
+      await inSpool();
+      expect(asked).to.deep.equal([]);
     });
 
     it('suppresses repeated errors for a standby, but not during archive recovery', async () => {

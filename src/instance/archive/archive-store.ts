@@ -121,11 +121,6 @@ export class ArchiveStore {
   readonly #folders = new Set<string>();
   /** Serializes access to each file. */
   readonly #fileOperations = new KeyedQueue();
-  /**
-   * Extractions to the same destination share a temporary file. If they overlapped, one could hash
-   * the other's incomplete output, and an intact file would be quarantined.
-   */
-  readonly #destinations = new KeyedQueue();
   /** Writes in progress in `incoming`. */
   readonly #writing = new Set<Promise<unknown>>();
   #puts = 0;
@@ -545,12 +540,9 @@ export class ArchiveStore {
   async #extract(stored: StoredWalFile, destination: string): Promise<boolean> {
     const { segmentBytes } = this.#options;
     const path = this.#pathOf(stored);
-    const because = await this.#destinations
-      .run(
-        destination,
-        async () => await extractWalFile({ path, stored, destination, segmentBytes }),
-      )
-      .catch(async (error: unknown) => await this.#describeMissingFile(error, path));
+    const because = await extractWalFile({ path, stored, destination, segmentBytes }).catch(
+      async (error: unknown) => await this.#describeMissingFile(error, path),
+    );
     if (because === null) return true;
     await this.#reject(stored, because);
     return false;

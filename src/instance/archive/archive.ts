@@ -404,6 +404,7 @@ export class Archive implements WalRetentionPort {
    * unusable, in which case the next archiving attempt reports the error.
    */
   use(database: DatabaseSystemIdentity): void {
+    this.#components?.restorer.stopPrefetching();
     this.#histories.forget(this.#components?.store);
     this.#components = this.#createComponents(database);
     this.#repair.setRetentionCutoffs(null);

@@ -1,5 +1,6 @@
 /** Decompresses an archived file and verifies its hash and size. */
 import { type FileHandle, open, rename, rm } from 'node:fs/promises';
+import { KeyedQueue } from '../../adapters/keyed-queue';
 import { truncateFileHash, type StoredWalFile } from '../../core/archive/stored-files';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { copyAndHashOutput, type FileDigest } from './copy';
@@ -20,9 +21,19 @@ export interface WalExtractionOptions {
 }
 
 /**
+ * Extractions to the same destination share a temporary file. If they overlapped, one could hash the
+ * other's incomplete output and report an intact file as corrupt.
+ */
+const destinations = new KeyedQueue();
+
+/**
  * Extracts and verifies a WAL file. Returns null on success, or a description of the corruption.
  */
 export async function extractWalFile(options: WalExtractionOptions): Promise<string | null> {
+  return await destinations.run(options.destination, async () => await extract(options));
+}
+
+async function extract(options: WalExtractionOptions): Promise<string | null> {
   const { path, stored, destination } = options;
   await assertDecompressorInstalled(options);
   const temporary = `${destination}.new`;

@@ -69,10 +69,16 @@ const SPOOL_KEPT_MS = 30_000;
  */
 const REPEAT_SUPPRESSION_MS = 60_000;
 
-/** Limits on a peer request. `disconnected` is aborted when the requester stops waiting. */
-interface RequestLimits {
-  readonly limitMs: number;
+interface RequestSignals {
+  /** Aborted when the requester stops waiting. */
   readonly disconnected: AbortSignal;
+  /** Aborted by any call of `abortPeerRequests` after the request has arrived. */
+  readonly cancelled: AbortSignal;
+}
+
+/** Limits on a peer request. */
+interface RequestLimits extends RequestSignals {
+  readonly limitMs: number;
 }
 
 export class WalRestorer {
@@ -85,6 +91,7 @@ export class WalRestorer {
   #idle: NodeJS.Timeout | undefined;
   #peerRequestController = new AbortController();
   #peerFiles = 0;
+  #isClosed = false;
   /**
    * The last segment that was given the short timeout because it already exists in pg_wal. If
    * PostgreSQL requests it again, the copy in pg_wal was unusable.
@@ -108,9 +115,10 @@ export class WalRestorer {
    * next one starts. Otherwise, it could replace the file that the next request delivered.
    */
   async restore(request: WalRequest, disconnected: AbortSignal): Promise<WalResponse> {
+    const signals = { disconnected, cancelled: this.#peerRequestController.signal };
     return await this.#destinations.run(
       request.path,
-      async () => await this.#answer(request, disconnected),
+      async () => await this.#answer(request, signals),
     );
   }
 
@@ -122,19 +130,18 @@ export class WalRestorer {
 
   /** Stops prefetching and empties the spool. */
   stopPrefetching(): void {
-    clearTimeout(this.#idle);
-    this.#ahead = [];
+    this.#emptySpool();
     this.abortPeerRequests();
-    this.#keepOnly([]);
   }
 
   /** Stops prefetching and waits for pending writes to the spool. */
   async close(): Promise<void> {
+    this.#isClosed = true;
     this.stopPrefetching();
     await Promise.all(this.#running);
   }
 
-  async #answer({ verb, file, path }: WalRequest, disconnected: AbortSignal): Promise<WalResponse> {
+  async #answer({ verb, file, path }: WalRequest, signals: RequestSignals): Promise<WalResponse> {
     if (!this.#options.isInHistory(file)) return NOT_FOUND_RESPONSE;
     const isSegment = file.kind === 'segment';
     // A `recover` request for a segment always gets the full timeout. That verb is used when
@@ -144,7 +151,7 @@ export class WalRestorer {
       verb === 'restore' &&
       (await this.#canFallBackToPgWal(formatWalFileName(file), path));
     const limitMs = isSegment && !isInPgWal ? SEGMENT_MAX_MS : SHORT_TIMEOUT_MS;
-    const answer = await this.#fetchFile(file, path, { limitMs, disconnected });
+    const answer = await this.#fetchFile(file, path, { limitMs, ...signals });
     if (answer.kind === 'done') {
       this.#prefetchAfter(file);
       await this.#options.prepare?.(path, formatWalFileName(file));
@@ -156,7 +163,9 @@ export class WalRestorer {
   }
 
   async #fetchFile(file: WalFile, path: string, limits: RequestLimits): Promise<WalResponse> {
-    if (await this.#spool.take(formatWalFileName(file), path)) return SUCCESS_RESPONSE;
+    if (await this.#spool.take(formatWalFileName(file), path, limits.disconnected)) {
+      return SUCCESS_RESPONSE;
+    }
     let localError: string | null = null;
     try {
       if (await this.#options.store.get(file, path)) return SUCCESS_RESPONSE;
@@ -176,14 +185,14 @@ export class WalRestorer {
   async #fetchFromPeers(
     file: WalFile,
     path: string,
-    { limitMs, disconnected }: RequestLimits,
+    { limitMs, disconnected, cancelled }: RequestLimits,
   ): Promise<PeerFetchResult> {
     if (!this.#options.mayAskPeers()) return 'absent';
     this.#peerFiles += 1;
     // Use a unique path, so that a download that finishes after its timeout never reaches
     // PostgreSQL.
     const received = this.#spool.pathOf(`${formatWalFileName(file)}.peer${this.#peerFiles}`);
-    const signal = createTimeoutSignal(limitMs, disconnected, this.#peerRequestController.signal);
+    const signal = createTimeoutSignal(limitMs, disconnected, cancelled);
     const fetching = this.#options.fetchFromPeer(file, received, signal).catch(unreachable);
     const answer = await Promise.race([fetching, aborted(signal)]);
     if (answer !== 'fetched') return answer;
@@ -206,11 +215,18 @@ export class WalRestorer {
 
   /** Prefetches the segments after `file` and discards all other spooled files. */
   #prefetchAfter(file: WalFile): void {
+    if (this.#isClosed) return;
     this.#ahead = nextSegments(file, this.#options.segmentBytes);
     clearTimeout(this.#idle);
-    this.#idle = setTimeout(() => this.stopPrefetching(), SPOOL_KEPT_MS).unref();
+    this.#idle = setTimeout(() => this.#emptySpool(), SPOOL_KEPT_MS).unref();
     this.#keepOnly(this.#ahead);
     this.#prefetch();
+  }
+
+  #emptySpool(): void {
+    clearTimeout(this.#idle);
+    this.#ahead = [];
+    this.#keepOnly([]);
   }
 
   #prefetch(): void {
@@ -246,9 +262,10 @@ export class WalRestorer {
 
   async #find(file: WalFile, path: string): Promise<boolean> {
     const { isInHistory, store } = this.#options;
+    const { signal } = this.#peerRequestController;
+    const limits = { limitMs: SEGMENT_MAX_MS, disconnected: signal, cancelled: signal };
     if (!isInHistory(file)) return false;
     if (store.has(file) && (await store.get(file, path))) return true;
-    const limits = { limitMs: SEGMENT_MAX_MS, disconnected: this.#peerRequestController.signal };
     return (await this.#fetchFromPeers(file, path, limits)) === 'fetched';
   }
 

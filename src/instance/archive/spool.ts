@@ -1,6 +1,7 @@
 /** A directory of prefetched, verified segments. */
 import { copyFile, mkdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { unlessAborted } from '../../adapters/abort';
 import { KeyedQueue } from '../../adapters/keyed-queue';
 import { getErrno } from './volume-errors';
 
@@ -47,16 +48,18 @@ export class WalSpool {
 
   /**
    * Waits until a file has been fetched and moves it to `destination`. Returns false if the file is
-   * not in the spool.
+   * not in the spool, or if `signal` ends the wait.
    */
-  async take(name: string, destination: string): Promise<boolean> {
+  async take(name: string, destination: string, signal: AbortSignal): Promise<boolean> {
     const fetching = this.#files.get(name);
-    if (fetching === undefined) return false;
-    return await this.#operations.run(name, async () => {
-      if (!(await fetching) || this.#files.get(name) !== fetching) return false;
-      this.#files.delete(name);
-      return await moveFileIfExists(this.pathOf(name), destination);
-    });
+    if (fetching === undefined || signal.aborted) return false;
+    const wasFetched = await unlessAborted(signal, fetching).catch(() => false);
+    if (!wasFetched || this.#files.get(name) !== fetching) return false;
+    this.#files.delete(name);
+    return await this.#operations.run(
+      name,
+      async () => await moveFileIfExists(this.pathOf(name), destination),
+    );
   }
 
   async keepOnly(names: readonly string[]): Promise<void> {
