@@ -42,6 +42,10 @@ export class WalSummarizerController implements Worker {
   readonly intervalMs = WATCH_EVERY_MS;
   readonly #options: WalSummarizerControllerOptions;
   #isPromoting = false;
+  /** A promotion invalidates the state that the worker has read, because it adds a timeline. */
+  #isStateCurrent = false;
+  /** A reload is asynchronous, so a summarizer that was just enabled can still be reported as off. */
+  #mayBeStarting = false;
   #before: WalSummarizerState | null = null;
   #wakeTimer: NodeJS.Timeout | null = null;
 
@@ -74,6 +78,7 @@ export class WalSummarizerController implements Worker {
    */
   async whilePromoting(promote: () => Promise<void>): Promise<void> {
     this.#isPromoting = true;
+    this.#isStateCurrent = false;
     this.#stopWaking();
     const pid = await this.#prepare().catch((error: unknown) => {
       this.#options.log.warn('Could not query the WAL summarizer', { error: errorMessage(error) });
@@ -98,7 +103,7 @@ export class WalSummarizerController implements Worker {
     const deadlineMs = performance.now() + CATCH_UP_MAX_MS;
     for (;;) {
       const summarizer = await this.#queryStatus();
-      if (!summarizer.isOn) return null;
+      if (!summarizer.isOn && !this.#mayBeStarting) return null;
       if (isSummarizerCaughtUp(summarizer)) return summarizer.pid;
       if (performance.now() > deadlineMs) break;
       wake(summarizer.pid);
@@ -115,6 +120,9 @@ export class WalSummarizerController implements Worker {
   }
 
   async run(): Promise<void> {
+    if (this.#isPromoting) return;
+    this.#isStateCurrent = true;
+    this.#mayBeStarting = false;
     const [before, now] = [this.#before, await this.#queryStatus()];
     wake(now.pid);
     if (before !== null && isSummarizerStuck(before, now)) {
@@ -149,7 +157,9 @@ export class WalSummarizerController implements Worker {
   async #enable(): Promise<void> {
     const { directory, log, postgres } = this.#options;
     const path = join(directory, WAL_SUMMARY_CONFIG_FILE);
-    if ((await readTextFileIfExists(path)) === renderWalSummaryConfig(false)) return;
+    const isDisabled = (await readTextFileIfExists(path)) !== renderWalSummaryConfig(false);
+    if (!isDisabled || !this.#isStateCurrent) return;
+    this.#mayBeStarting = true;
     await writeFileDurably(path, renderWalSummaryConfig(false));
     await postgres.reload();
     log.info('WAL summarization re-enabled');
