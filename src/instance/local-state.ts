@@ -73,7 +73,12 @@ interface LocalStateValues {
   readonly heldBack: readonly string[];
   readonly lacksPrimaryLimits: boolean;
   /** The configuration that prevented PostgreSQL from starting, and the resulting error. */
-  readonly refused: { readonly text: string; readonly problem: ServerProblem } | null;
+  readonly refused: {
+    readonly text: string;
+    readonly problem: ServerProblem;
+    /** Whether PostgreSQL was seen to start with other settings. */
+    readonly isConfirmed: boolean;
+  } | null;
   /**
    * The settings used for the last reconciliation of database roles, or null if none has run since
    * this server became primary.

@@ -113,7 +113,8 @@ interface Start {
  * the primary's current values.
  *
  * If the retry succeeds, the new settings are not used again until they change or a restart is
- * requested. If it fails too, the new settings are reinstated.
+ * requested. If it fails too, the new settings are reinstated. If it is aborted, the next start
+ * tries them again.
  */
 export async function startWithPreviousSettings(
   {
@@ -146,11 +147,13 @@ export async function startWithPreviousSettings(
   // Before starting the server, record that the new settings were rejected. Otherwise, the running
   // server could be mistaken for one that restarted successfully with the new settings.
   const message = `${error.message}; the server is running with its previous settings`;
-  state.set({ refused: { text, problem: { reason: 'SettingsRolledBack', message } } });
+  const refused = { text, problem: { reason: 'SettingsRolledBack', message } } as const;
+  state.set({ refused: { ...refused, isConfirmed: false } });
   for (const fallback of fallbacks) {
     try {
       await writePostgresSettings(directory, fallback, skipCheck);
       await startWithRaisedLimits();
+      state.set({ refused: { ...refused, isConfirmed: true } });
       return;
     } catch (failure) {
       // An abort only ends the wait. PostgreSQL keeps starting with the previous settings.

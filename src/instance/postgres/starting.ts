@@ -177,6 +177,8 @@ export async function startPostgres(
     isDetached: false,
     isPreparedForSwitchover: isRoleChangeImminent,
   });
+  // The start that would have shown whether the settings were to blame was aborted.
+  if (state.values.refused?.isConfirmed === false) state.set({ refused: null });
   state.recordRestart();
   try {
     if (state.values.assignment === null) await starting();
