@@ -92,6 +92,7 @@ export const createInstanceComponents = (
       follow: ({ assignment, archivePauseMs, postgres }) => {
         archive.setPeers(assignment.others);
         archive.pause(archivePauseMs);
+        archive.manualPromotions.isAssignedPrimary = assignment.task.kind === 'primary';
         // A server that is chosen as primary after a rollback must replay only its own WAL.
         archive.limitTimeline(
           isTimelineForkRequested(assignment) ? 0 : (assignment.primaryTimeline ?? null),

@@ -182,7 +182,10 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
       log.info('Could not query the WAL summarizer', { error: errorMessage(error) });
     });
   },
-  stop: async ({ postgres }) => await postgres.stop(),
+  stop: async ({ archive, postgres }) => {
+    await postgres.stop();
+    await archive.manualPromotions.detectAfterStop();
+  },
   inspect: async (context) => {
     // The backups matter most when the data directory is unreadable.
     if (context.state.values.volume.kind === 'tagged') await ensureArchiveOpen(context);

@@ -129,6 +129,12 @@ const HUNTS: readonly FixedLife[] = [
     'full.1 commit.1 switchover.1 verify.1 verify.2 promote-by-hand.1 commit.2 verify.3',
   ),
   found(
+    'duplicate-timeline',
+    'the cluster takes the timeline ID of a standby that was promoted by hand',
+    '3,18,required,none,none',
+    'full.1 commit.1 promote-unseen.1 commit.2 verify.1 restore.2 accept.1',
+  ),
+  found(
     'fast-clock',
     "the operator's clock is ahead",
     SINGLE,

@@ -49,6 +49,7 @@ const THEMES = {
         'roll',
         'renew',
         'promote-by-hand',
+        'promote-unseen',
         'boundary-failover',
         'boundary-reconnect',
       ],
@@ -118,6 +119,7 @@ export function drawLayoutFor(theme: ThemeName, seed: number): Layout {
 const NEEDS: Readonly<Record<string, (layout: Layout) => boolean>> = {
   switchover: ({ servers }) => servers > 1,
   'promote-by-hand': ({ servers }) => servers > 1,
+  'promote-unseen': ({ servers }) => servers > 2,
   // These steps need a commit or an update while a possibly synchronous standby is down.
   failover: ({ servers, durability }) => servers > 1 && durability !== 'required',
   'emptied-failover': ({ servers, durability }) => servers > 1 && durability === 'asynchronous',

@@ -54,6 +54,7 @@ import { OpenSegmentArchiver, type TimestampedWalPosition } from './open-segment
 import { type WalRetentionPort, type LocalWalInventory } from '../retention/retention';
 import { discardWal } from '../retention/discard-wal';
 import { TimelineHistoryCache } from './histories';
+import { ManualPromotionGuard } from './manual-promotion';
 import { setMarkerFile } from './marker-files';
 import { GrowthRateEstimator } from '../volume/growth-rate';
 import { type ArchiveMetricsRecorder } from '../instance-metrics';
@@ -173,6 +174,7 @@ type WithholdReason = 'detached' | 'promoting' | 'switchover';
 export class Archive implements WalRetentionPort {
   /** Makes the primary complete its current segment. Returns null on failure. */
   switchWal: (() => Promise<unknown>) | null = null;
+  readonly manualPromotions: ManualPromotionGuard;
   readonly #options: ArchiveOptions;
   readonly #peers: PeerArchives;
   readonly #histories: TimelineHistoryCache;
@@ -197,6 +199,7 @@ export class Archive implements WalRetentionPort {
     const { socket, spoolDirectory, log } = options;
     const peers = new PeerArchives(options.peers, log);
     const histories = new TimelineHistoryCache({ socket, spoolDirectory, peers, log });
+    this.manualPromotions = new ManualPromotionGuard(options.walDirectory);
     this.#peers = peers;
     this.#histories = histories;
     this.#repair = new ArchiveRepairer({ spoolDirectory, peers, histories, log });
@@ -253,7 +256,11 @@ export class Archive implements WalRetentionPort {
         maxBackoffMs: OPEN_SEGMENT_INTERVAL_MS,
         stallAfterMs: OPEN_SEGMENT_STALL_MS,
         isEnabled,
-        run: async () => await this.#components?.openSegmentArchiver.follow(walEnd()),
+        run: async () => {
+          const end = walEnd();
+          const isWithheld = end !== null && (await this.manualPromotions.detect());
+          await this.#components?.openSegmentArchiver.follow(isWithheld ? null : end);
+        },
       }),
     ];
     // Keep the scrubber out of `#workers`. Otherwise, `prepare()` would wake it and cause it to
@@ -467,6 +474,7 @@ export class Archive implements WalRetentionPort {
   async whilePromoting(promote: () => Promise<void>): Promise<void> {
     this.withhold(true, 'promoting');
     try {
+      await this.manualPromotions.expectRole('primary');
       await this.#histories.withoutTimelineLimit(promote);
     } finally {
       // Clear all reasons for withholding WAL: none applies to a primary, and `pg_rewind` may need
@@ -783,7 +791,18 @@ export class Archive implements WalRetentionPort {
     });
     // No notification is needed, because the archive's status is polled on every heartbeat.
     const onChange = (): void => undefined;
-    const archiver = new Archiver({ store, walDirectory, segmentBytes, meter, log, onChange });
+    const put: ArchiveStore['put'] = async (file, path) => {
+      await this.manualPromotions.detect();
+      return await store.put(file, path);
+    };
+    const archiver = new Archiver({
+      store: { put },
+      walDirectory,
+      segmentBytes,
+      meter,
+      log,
+      onChange,
+    });
     const histories = this.#histories;
     const openSegmentArchiver = new OpenSegmentArchiver({
       store,

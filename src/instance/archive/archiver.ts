@@ -90,6 +90,11 @@ const DEFERRAL_MAX_MS = 5000;
  */
 const ACKNOWLEDGED_FILES_MAX = 2 * AHEAD_MAX;
 
+class WithheldError extends Error {
+  override readonly message =
+    'this standby was not promoted by pgswarm, so its new timeline is not archived';
+}
+
 export class Archiver {
   readonly #options: ArchiverOptions;
   readonly #rate = new GrowthRateEstimator();
@@ -151,7 +156,8 @@ export class Archiver {
       this.#recordArchived(file);
       return SUCCESS_RESPONSE;
     } catch (error) {
-      this.#recordFailure(name, error);
+      // The server is about to be rewound, so no later success would clear a failure.
+      if (!(error instanceof WithheldError)) this.#recordFailure(name, error);
       return createRetryResponse(errorMessage(error));
     }
   }
@@ -242,7 +248,7 @@ export class Archiver {
     const startedAtMs = performance.now();
     this.#running += 1;
     try {
-      await store.put(file, path);
+      if ((await store.put(file, path)) === 'withheld') throw new WithheldError();
       const bytes = file.kind === 'segment' ? segmentBytes : 0;
       meter?.archived(bytes, performance.now() - startedAtMs);
     } catch (error) {

@@ -32,6 +32,7 @@ import { listPartialSegments } from './open-segment';
 import { type DatabaseSystemIdentity } from './peer-archives';
 import { getOpenSegmentDirectory, openCopyPath } from './salvage';
 import { readOpenCopy } from './stored-wal';
+import { readWithheldTimeline } from './withheld-wal';
 
 interface RemainingWalContext {
   readonly store: ArchiveStore;
@@ -102,7 +103,10 @@ export async function findNewestWalTimeline(walDirectory: string): Promise<numbe
 /** PostgreSQL must be stopped. */
 export async function archiveUnfinishedSegments(context: RemainingWalContext): Promise<void> {
   const { walDirectory, database, next } = context;
-  const segments = await listUnmarkedSegments(walDirectory, database.segmentBytes);
+  const withheld = await readWithheldTimeline(walDirectory);
+  const segments = (await listUnmarkedSegments(walDirectory, database.segmentBytes)).filter(
+    (each) => each.timeline < withheld,
+  );
   const timeline = Math.max(segments.at(-1)?.timeline ?? 0, next?.timeline ?? 0);
   const candidates = createSegmentInventory(
     [...segments, ...(next === null ? [] : [next])].filter((each) => each.timeline === timeline),
@@ -112,7 +116,7 @@ export async function archiveUnfinishedSegments(context: RemainingWalContext): P
     // The files after the last one with WAL are recycled segments.
     if (!hasWal && segment.number > (next?.number ?? 0)) break;
   }
-  await noteLostCheckpoint(context);
+  if ((context.checkpoint?.timeline ?? 0) < withheld) await noteLostCheckpoint(context);
 }
 
 async function noteLostCheckpoint({
@@ -141,7 +145,10 @@ async function archiveSegment(
   };
   if (store.has(file)) return true;
   const path = join(walDirectory, file.segment);
-  const own = await readFile(path).catch(fallbackIfNotFound(Buffer.alloc(0)));
+  const isWithheld = segment.timeline >= (await readWithheldTimeline(walDirectory));
+  const own = isWithheld
+    ? Buffer.alloc(0)
+    : await readFile(path).catch(fallbackIfNotFound(Buffer.alloc(0)));
   const copy = await readOpenCopy(store, file);
   const versions = [
     copy,

@@ -154,7 +154,9 @@ export async function startPostgres(
   await openArchive(context);
   archive.withhold(false);
   const directory = dataDirectory(environment.dataVolume);
-  const isPrimary = options.isClientAccessDisabled !== true && !(await hasStandbySignal(directory));
+  const isStandby = await hasStandbySignal(directory);
+  await archive.manualPromotions.expectRole(isStandby ? 'standby' : 'primary');
+  const isPrimary = options.isClientAccessDisabled !== true && !isStandby;
   const { task } = state.values.assignment ?? {};
   const isRoleChangeImminent = task?.kind === 'standby' && task.isRoleChanging === true;
   await writeRecoveryConfig(directory, { isPrimary, isRoleChangeImminent });

@@ -23,10 +23,9 @@ import { findBackupFolder } from '../checks/retention';
 import { claimsWritable } from '../checks/writable';
 import { Difference, WAIT, type Life } from '../life';
 import { CLUSTER, LIST_BUCKET_EVERY_MS } from '../place/place';
-import { isWell, KEPT } from '../settle';
+import { promoteByHand, promoteUnseen } from './manual-promotions';
 import { mark, untilEverywhere } from './marks';
 import { ordinarily, type Verb } from './verb';
-import { timelineHistoryFileName } from '../../../src/core/replication/timelines';
 import { restorableUntilMs } from '../checks/off-site-claims';
 
 /** PostgreSQL cannot start without this directory, which never contains anything durable. */
@@ -66,61 +65,6 @@ async function makeUnstartable(life: Life, random: Random): Promise<void> {
   await life.until('a failover', (status) => hasFailedOver(status, primary));
   life.reached.add('a failover from a primary that cannot start');
   await repair(life);
-}
-
-/** The standby is rewound, but its history file can reach the archives first. */
-async function promoteByHand(life: Life, random: Random): Promise<void> {
-  const server = random.pick(life.standbys);
-  const windows = (status: ClusterStatus) =>
-    status.servers.map(({ archive }) => archive?.recoveryWindow?.timeline);
-  const { primary, declaredPrimary } = life.place.status()!;
-  await life.until('the standby to stream', ({ servers }) =>
-    servers.some(({ name, streaming }) => name === server && streaming),
-  );
-  const { probes, swarm } = life.place;
-  const [settings] = await probes.query(
-    server,
-    'app',
-    "select current_setting('archive_command') as command, current_setting('data_directory') as directory",
-  );
-  const file = timelineHistoryFileName(life.place.status()!.timeline! + 1);
-  // A rewind removes the history file from pg_wal.
-  const copy = `/dev/shm/${file}`;
-  // The first part of the command exits as soon as the server is being stopped.
-  const archive = String(settings!['command'])
-    .replace(/^.*; exec /, '')
-    .replace('%f', file)
-    .replace('%p', copy);
-  const isLate = random.fork('late').chance(0.5);
-  life.say(`promoting ${server}, and archiving ${file} ${isLate ? 'after its stop' : 'at once'}`);
-  // Fencing kills every process whose working directory is the data directory.
-  const script = [
-    'pid=$(head -n 1 "$0/postmaster.pid") && touch "$0/promote" && kill -USR1 $pid || exit',
-    `until [ -f "$0/pg_wal/${file}" ]; do sleep 0.01; done`,
-    `cp "$0/pg_wal/${file}" ${copy} || exit`,
-    ...(isLate ? ['while [ -d /proc/$pid ]; do sleep 0.01; done'] : []),
-    // PostgreSQL's archiver does not always get this far before the server is stopped. During the
-    // stop, the instance manager declines requests with status 130.
-    `until ${archive}; do [ $? = 130 ] || exit 1; sleep 0.01; done`,
-  ].join('\n');
-  const directory = String(settings!['directory']);
-  // The standby can be streaming again before the request is answered.
-  await Promise.all([
-    swarm.container(server).run('timeout', '120', 'sh', '-c', script, directory),
-    life.until('the standby to leave', ({ servers }) =>
-      servers.some(({ name, streaming }) => name === server && !streaming),
-    ),
-  ]);
-  await life.place.sessions.close();
-  await life.until(
-    "the archives to offer the primary's timeline",
-    (status) =>
-      isWell(status, life.wanted.servers) &&
-      // The operator switches back only to the declared primary.
-      (status.primary === primary || primary !== declaredPrimary) &&
-      status.conditions.every((each) => each.status === 'True' || each.reason === KEPT) &&
-      windows(status).every((each) => each === status.timeline),
-  );
 }
 
 function removeFiles(volume: string, pattern: RegExp): void {
@@ -368,6 +312,7 @@ export const DAMAGING: Readonly<Record<string, Verb>> = {
   'lose-tail': { weight: unlessDamaged, act: loseTail },
   'lose-data': { weight: unlessDamaged, act: loseData },
   'promote-by-hand': { weight: ordinarily(2), act: promoteByHand },
+  'promote-unseen': { weight: ordinarily(2), act: promoteUnseen },
   'kill-writing': { weight: ordinarily(2), act: killWhileWriting },
   'damage-wal': { weight: ordinarily(3), act: damageWal },
   'damage-backup': { weight: ordinarily(1), act: damageBackup },

@@ -1,0 +1,112 @@
+/** Steps in which a standby is promoted without pgswarm. */
+import { timelineHistoryFileName } from '../../../src/core/replication/timelines';
+import { type ClusterStatus } from '../../../src/core/status';
+import { type Random } from '../../sim/kernel/random';
+import { type Life } from '../life';
+import { CLUSTER } from '../place/place';
+import { isWell, KEPT, untilWell } from '../settle';
+import { mark } from './marks';
+
+const isStreaming = ({ servers }: ClusterStatus, server: string): boolean =>
+  servers.some(({ name, streaming }) => name === server && streaming);
+
+/**
+ * Promotes a standby, and then runs the shell commands that `submit` returns. `$0` is the data directory,
+ * `$pid` is the postmaster, and `archive` builds the `archive_command` for a path.
+ */
+async function promoteAndSubmit(
+  life: Life,
+  server: string,
+  submit: (file: string, archive: (path: string) => string) => readonly string[],
+): Promise<void> {
+  const { probes, swarm } = life.place;
+  const [settings] = await probes.query(
+    server,
+    'app',
+    "select current_setting('archive_command') as command, current_setting('data_directory') as directory",
+  );
+  const file = timelineHistoryFileName(life.place.status()!.timeline! + 1);
+  // The first part of the command exits as soon as the server is being stopped.
+  const archive = (path: string): string =>
+    String(settings!['command'])
+      .replace(/^.*; exec /, '')
+      .replace('%f', file)
+      .replace('%p', path);
+  // Fencing kills every process whose working directory is the data directory.
+  const script = [
+    'pid=$(head -n 1 "$0/postmaster.pid") && touch "$0/promote" && kill -USR1 $pid || exit',
+    `until [ -f "$0/pg_wal/${file}" ]; do sleep 0.01; done`,
+    ...submit(file, archive),
+  ].join('\n');
+  const directory = String(settings!['directory']);
+  await swarm.container(server).run('timeout', '120', 'sh', '-c', script, directory);
+}
+
+/**
+ * The standby is rewound, but its history file reaches the archives, as it did before 0.5.0. The step
+ * submits a copy, because the instance manager declines the file in `pg_wal`.
+ */
+export async function promoteByHand(life: Life, random: Random): Promise<void> {
+  const server = random.pick(life.standbys);
+  const windows = (status: ClusterStatus) =>
+    status.servers.map(({ archive }) => archive?.recoveryWindow?.timeline);
+  const { primary, declaredPrimary } = life.place.status()!;
+  await life.until('the standby to stream', (status) => isStreaming(status, server));
+  const isLate = random.fork('late').chance(0.5);
+  life.say(
+    `promoting ${server}, and archiving its history ${isLate ? 'after its stop' : 'at once'}`,
+  );
+  // The standby can be streaming again before the request is answered.
+  await Promise.all([
+    promoteAndSubmit(life, server, (file, archive) => [
+      `cp "$0/pg_wal/${file}" /dev/shm/${file} || exit`,
+      ...(isLate ? ['while [ -d /proc/$pid ]; do sleep 0.01; done'] : []),
+      // During the stop, the instance manager declines requests with status 130.
+      `until ${archive(`/dev/shm/${file}`)}; do [ $? = 130 ] || exit 1; sleep 0.01; done`,
+    ]),
+    life.until('the standby to leave', (status) => !isStreaming(status, server)),
+  ]);
+  await life.place.sessions.close();
+  await life.until(
+    "the archives to offer the primary's timeline",
+    (status) =>
+      isWell(status, life.wanted.servers) &&
+      // The operator switches back only to the declared primary.
+      (status.primary === primary || primary !== declaredPrimary) &&
+      status.conditions.every((each) => each.status === 'True' || each.reason === KEPT) &&
+      windows(status).every((each) => each === status.timeline),
+  );
+}
+
+/**
+ * The standby goes down before the others learn of its timeline, so their next promotion takes the same
+ * ID. The standby then returns and becomes the primary.
+ */
+export async function promoteUnseen(life: Life, random: Random): Promise<void> {
+  const server = random.pick(life.standbys);
+  const other = random.pick(life.standbys.filter((name) => name !== server));
+  const switchTo = async (target: string): Promise<void> => {
+    const timeline = life.place.status()!.timeline!;
+    await life.place.sessions.close();
+    await life.type('promote', CLUSTER, target, '--yes');
+    await life.until(
+      `${target} to be promoted`,
+      (status) => status.primary === target && status.timeline! > timeline,
+    );
+  };
+  await life.until('the standby to stream', (status) => isStreaming(status, server));
+  life.say(`promoting ${server}, and killing its container`);
+  // PostgreSQL's archiver does not always get this far before the server is stopped.
+  await promoteAndSubmit(life, server, (file, archive) => [
+    `until ${archive(`$0/pg_wal/${file}`)}; do [ $? = 130 ] || break; sleep 0.01; done`,
+  ]);
+  const restart = await life.place.swarm.takeDown(server);
+  await life.place.sessions.close();
+  await mark(life);
+  await switchTo(other);
+  await mark(life);
+  restart();
+  await life.until('the standby to return', (status) => isStreaming(status, server));
+  await untilWell(life);
+  await switchTo(server);
+}
