@@ -62,7 +62,11 @@ export async function promoteByHand(life: Life, random: Random): Promise<void> {
       `cp "$0/pg_wal/${file}" /dev/shm/${file} || exit`,
       ...(isLate ? ['while [ -d /proc/$pid ]; do sleep 0.01; done'] : []),
       // During the stop, the instance manager declines requests with status 130.
-      `until ${archive(`/dev/shm/${file}`)}; do [ $? = 130 ] || exit 1; sleep 0.01; done`,
+      // A request that overlaps with PostgreSQL's own for that name is declined with it.
+      `until answer=$(${archive(`/dev/shm/${file}`)} 2>&1); do`,
+      '  case "$? $answer" in "130 "* | *"not promoted by pgswarm"*) sleep 0.01 ;;',
+      '  *) echo "$answer" >&2; exit 1 ;; esac',
+      'done',
     ]),
     life.until('the standby to leave', (status) => !isStreaming(status, server)),
   ]);
