@@ -10,15 +10,16 @@ export interface BuiltWal {
   readonly pieces: readonly { readonly at: number; readonly bytes: number }[];
 }
 
-/** Writes records with these amounts of data, and then a switch record. */
+/** Writes records with these amounts of data, and then a switch record. The first record links to `link`. */
 export function buildWal(
   { systemIdentifier, segmentBytes }: WalOrigin,
   { timeline, number }: { timeline: number; number: number },
   sizes: readonly number[] = [],
+  link = 0,
 ): BuiltWal {
   const segments: Buffer[] = [];
   const pieces: { at: number; bytes: number }[] = [];
-  let [at, previous] = [0, 0];
+  let [at, previous] = [0, link];
   const beginPage = (remaining: number): void => {
     const isLong = at % segmentBytes === 0;
     if (isLong) segments.push(Buffer.alloc(segmentBytes));

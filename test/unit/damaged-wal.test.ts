@@ -163,6 +163,30 @@ describe('damaged WAL', () => {
     });
   }
 
+  it('is found between intact segments of two histories, in either order of arrival', async () => {
+    const anyLength = fc.integer({ min: 0, max: 3 }).map((count) => count * 8);
+    const property = fc.asyncProperty(
+      anyLength,
+      anyLength,
+      fc.boolean(),
+      async (own, other, isReversed) => {
+        // The switch record follows the long page header and one record.
+        const link = FIRST.number * segmentBytes + 40 + 24 + other;
+        const segments = [
+          buildWal(DATABASE, FIRST, [own]).segments[0]!,
+          buildWal(DATABASE, { timeline: 1, number: 2 }, [100], link).segments[0]!,
+        ];
+        const store = openStore(mkdtempSync(join(root, 'volume')));
+        const results: string[] = [];
+        for (const index of isReversed ? [1, 0] : [0, 1]) {
+          results.push(await store.put(fileAt(index), write(index, segments[index]!)));
+        }
+        expect(results).to.deep.equal(['stored', own === other ? 'stored' : 'damaged']);
+      },
+    );
+    await fc.assert(property, { numRuns: 30 });
+  });
+
   // The records end at offsets 1040, 2040, 3040 and 3064.
   const intact = buildWal(DATABASE, FIRST, [976, 976, 976]).segments[0]!;
   const damaged = withFlippedByte(intact, 1500);

@@ -26,13 +26,17 @@ export function doSegmentsJoin([first, ...others]: readonly SegmentScan[]): bool
   ) {
     return false;
   }
-  for (const { head, startsAfresh } of others) {
-    if (head === null) return record === null || !startsAfresh;
+  for (const { head, startsAfresh, firstLink } of others) {
+    if (head === null) return record === null ? isLinked(first, firstLink) : !startsAfresh;
     if (record === null || head.remainingBytes !== countMissingBytes(record)) return false;
     record = appendFragment(record, head);
   }
   return mayBeValid(record);
 }
+
+/** Segments from two histories can each be intact, and differ only in this link. */
+const isLinked = ({ lastRecordAt }: SegmentScan, link: number): boolean =>
+  link === 0 || lastRecordAt === null || link === lastRecordAt;
 
 const countMissingBytes = ({ remainingBytes, bytes }: RecordFragment): number =>
   remainingBytes - bytes;

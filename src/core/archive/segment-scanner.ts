@@ -38,6 +38,10 @@ export interface SegmentScan {
   readonly tail: RecordFragment | null;
   /** Whether the first record requires that the previous segment has no unfinished record. */
   readonly startsAfresh: boolean;
+  /** The address of the record that precedes such a first record, or 0 if it names none. */
+  readonly firstLink: number;
+  /** The address of the last complete record that begins in this segment, if there is one. */
+  readonly lastRecordAt: number | null;
 }
 
 export interface WalOrigin {
@@ -67,6 +71,7 @@ export class SegmentScanner {
   #timeline = 1;
   #head: RecordFragment | null = null;
   #startsAfresh = false;
+  #firstLink = 0;
   #previousAt = -1;
   #isSwitched = false;
   #wasCutOff = false;
@@ -94,6 +99,8 @@ export class SegmentScanner {
       head: this.#recordAt < 0 ? fragment : this.#head,
       tail: this.#recordAt < 0 ? null : fragment,
       startsAfresh: this.#startsAfresh,
+      firstLink: this.#firstLink,
+      lastRecordAt: this.#previousAt < 0 ? null : this.#address + this.#previousAt,
     };
   }
 
@@ -231,7 +238,10 @@ export class SegmentScanner {
     if (!hasValidChecksum(this.#header, this.#crc)) this.#fail('incorrect record checksum', at);
     else if (!this.#followsPrevious()) this.#fail('incorrect link to the previous record', at);
     else if (this.#wasCutOff && !isOverwrite) this.#fail('missing continuation of a record', at);
-    if (at === LONG_PAGE.bytes) this.#startsAfresh = !isOverwrite;
+    if (at === LONG_PAGE.bytes && !isOverwrite) {
+      this.#startsAfresh = true;
+      this.#firstLink = this.#problem === null ? readAddress(this.#header, RECORD.previousAt) : 0;
+    }
     this.#wasCutOff = false;
     this.#previousAt = at;
     this.#isSwitched = type === WAL_RECORD_TYPES.switch;
