@@ -229,6 +229,26 @@ describe('a scratch restore', function () {
     await until(isNothingLeft);
   });
 
+  it('warns that a preview of the latest state lacks the WAL that could not be archived', async () => {
+    const wordsFor = async (archivePauseMs: number | null): Promise<string> => {
+      const rehearsal = preview({ latest: true });
+      leader.archivePauseMs = archivePauseMs;
+      leader.assign('pg1', PRIMARY);
+      await leader.until(
+        'pg1',
+        ({ archive }) => (archive?.pausedLeftMs === null) === (archivePauseMs === null),
+      );
+      sql('select txid_current()');
+      await begin(rehearsal);
+      const { words } = await come(rehearsal, 'ready');
+      leader.assign('pg1', PRIMARY);
+      await until(isNothingLeft);
+      return words;
+    };
+    expect(await wordsFor(600_000)).to.include('the most recent commits may be missing');
+    expect(await wordsFor(null)).not.to.include('may be missing');
+  });
+
   for (const { step, isReached } of [
     { step: 'unpacked', isReached: () => existsSync(`${dataDirectory()}.part`) },
     { step: 'recovered', isReached: () => existsSync(join(dataDirectory(), 'postmaster.pid')) },

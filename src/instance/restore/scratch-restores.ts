@@ -80,6 +80,8 @@ interface Attempt {
 
 /** The text that psql prints for the boolean value true. */
 const TRUE = 't';
+const UNARCHIVED_WAL_CAVEAT =
+  "the primary's current WAL could not be archived, so the most recent commits may be missing";
 
 export class ScratchRestoreRunner {
   readonly #options: ScratchRestoreRunnerOptions;
@@ -245,7 +247,10 @@ export class ScratchRestoreRunner {
       abort.signal.throwIfAborted();
       return (await this.#walSwitcher?.archive()) ?? null;
     };
-    return await planUntil((await archiveWal()) ?? (await archiveWal()));
+    const completeUntilMs = (await archiveWal()) ?? (await archiveWal());
+    const plan = await planUntil(completeUntilMs);
+    if (completeUntilMs !== null || order.target.point.kind !== 'latest') return plan;
+    return { ...plan, caveat: [plan.caveat ?? [], UNARCHIVED_WAL_CAVEAT].flat().join('; ') };
   }
 
   async #restore(
