@@ -533,6 +533,7 @@ type CommandErrorCode =
   | 'PasswordsOverlap'
   | 'PauseLength'
   | 'PrimaryLives'
+  | 'PromotedByHand'
   | 'Replaced'
   | 'ReportNotWritten'
   | 'RestartDiscarded'

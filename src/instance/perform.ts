@@ -182,10 +182,7 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
       log.info('Could not query the WAL summarizer', { error: errorMessage(error) });
     });
   },
-  stop: async ({ archive, postgres }) => {
-    await postgres.stop();
-    await archive.manualPromotions.detectAfterStop();
-  },
+  stop: async ({ postgres }) => await postgres.stop(),
   inspect: async (context) => {
     // The backups matter most when the data directory is unreadable.
     if (context.state.values.volume.kind === 'tagged') await ensureArchiveOpen(context);

@@ -54,3 +54,41 @@ describe('a second promotion at one LSN', function () {
     });
   }
 });
+
+describe('a standby that was promoted by hand at the LSN of a later failover', function () {
+  this.timeout(300_000);
+
+  for (const isLeft of [false, true]) {
+    it(`saves its commits and rejoins if the cluster ${isLeft ? 'has left' : 'is on'} that timeline ID`, async function () {
+      const binDirectory = findBinDirectory();
+      if (binDirectory === null || runAs() === null) this.skip();
+      const servers = await LocalCluster.create(binDirectory, NAMES, settingsWith({}));
+      try {
+        const pg2 = servers.at('pg2');
+        await servers.write(10);
+        await servers.leader.stopFor('pg2', 'pg1');
+        // The commit must precede the instance manager's reaction.
+        await pg2.sql(`do $$ begin perform pg_promote(false);
+          while pg_is_in_recovery() loop perform pg_sleep(0.001); end loop; commit;
+          insert into numbers (filler) select 'by hand' from generate_series(1, 500); end $$`);
+        await servers.stop('pg2');
+        expect(servers.leader.last('pg2')?.postgres).to.include({ manualTimeline: 2 });
+
+        await servers.promote('pg3');
+        await servers.write(1);
+        if (isLeft) {
+          await servers.follow('pg1');
+          await servers.leader.stopFor('pg1', 'pg3');
+          await servers.promote('pg1');
+        }
+        await servers.follow('pg2');
+        await servers.expectSameRows('pg2');
+        expect(await pg2.sql('select count(*) from numbers')).to.equal('11');
+        const { divergence } = servers.leader.last('pg2')!;
+        expect(divergence).to.include({ transactions: 1, timeline: 1, isManual: true });
+      } finally {
+        await servers.end();
+      }
+    });
+  }
+});

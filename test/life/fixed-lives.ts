@@ -135,6 +135,18 @@ const HUNTS: readonly FixedLife[] = [
     'full.1 commit.1 promote-unseen.1 commit.2 verify.1 restore.2 accept.1',
   ),
   found(
+    'forced-duplicate',
+    'the promotion of such a standby is forced before it has rejoined',
+    '3,18,required,none,none',
+    'full.1 commit.1 force-unseen.1 commit.2 latest.1',
+  ),
+  found(
+    'forced-identical',
+    'the same happens after a crash, so both history files are identical',
+    '3,18,required,none,none',
+    'full.1 commit.1 force-unseen.2 commit.2 latest.1',
+  ),
+  found(
     'fast-clock',
     "the operator's clock is ahead",
     SINGLE,

@@ -50,6 +50,7 @@ const THEMES = {
         'renew',
         'promote-by-hand',
         'promote-unseen',
+        'force-unseen',
         'boundary-failover',
         'boundary-reconnect',
       ],
@@ -119,7 +120,9 @@ export function drawLayoutFor(theme: ThemeName, seed: number): Layout {
 const NEEDS: Readonly<Record<string, (layout: Layout) => boolean>> = {
   switchover: ({ servers }) => servers > 1,
   'promote-by-hand': ({ servers }) => servers > 1,
-  'promote-unseen': ({ servers }) => servers > 2,
+  // These steps promote both standbys.
+  'promote-unseen': ({ servers, isDelayed }) => servers === 3 && !isDelayed,
+  'force-unseen': ({ servers, isDelayed }) => servers === 3 && !isDelayed,
   // These steps need a commit or an update while a possibly synchronous standby is down.
   failover: ({ servers, durability }) => servers > 1 && durability !== 'required',
   'emptied-failover': ({ servers, durability }) => servers > 1 && durability === 'asynchronous',

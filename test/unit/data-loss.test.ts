@@ -1,6 +1,7 @@
 /** A failover reports "no data lost" only with proof. */
 import { expect } from 'chai';
 import { formatDataLossHistory, summarizeDataLoss } from '../../src/cli/text/data-loss-text';
+import { isDataLoss } from '../../src/core/failover/data-loss';
 import { isExitReportSufficient } from '../../src/core/failover/exit-report';
 import { upgradeStoredRecord } from '../../src/core/earlier-records';
 import {
@@ -182,6 +183,21 @@ describe('the data loss of a failover', () => {
     const state = rejoined(failedOver('synchronous'), { divergence });
     expect(summary(state)).to.equal('no data lost');
     expect(lines(state)).to.match(/^unacknowledged commits discarded in term 1/);
+  });
+
+  it('is not raised by commits that a later restore has discarded on purpose', () => {
+    const kinds = (state: ClusterState): unknown =>
+      rejoined({ ...state, restoredTerms: [2] }, { divergence }).losses.map(isDataLoss);
+    expect(kinds(failedOver('synchronous'))).to.deep.equal([false]);
+    expect(kinds(failedOver(null))).to.deep.equal([true]);
+  });
+
+  it('excludes the commits of a manual promotion, which are reported separately', () => {
+    const state = rejoined(failedOver('synchronous'), {
+      divergence: { ...divergence, isManual: true },
+    });
+    expect(summary(state)).to.equal('no data lost');
+    expect(lines(state)).to.match(/^data from a manual promotion lost .*2 transactions.*\nRunbook/);
   });
 
   it('is unknown or measured in a record of an earlier release', () => {

@@ -127,6 +127,13 @@ describe('the archive of a standby that was promoted by hand', () => {
     });
   }
 
+  it('suspects no promotion if the data directory of a running standby is emptied', async () => {
+    rmSync(join(root, 'pgdata/standby.signal'));
+    rmSync(wal(''), { recursive: true });
+    await archive.manualPromotions.detectAfterStop();
+    expect(readdirSync(join(root, 'pgdata'))).to.deep.equal([]);
+  });
+
   it('suspects no promotion if the data directory of a stopped standby is replaced', async () => {
     await archive.manualPromotions.detectAfterStop();
     promote();

@@ -45,6 +45,7 @@ export function describeOmittedLosses(
   { point, timeline }: RestoreTarget,
 ): readonly string[] {
   const isAffected = ({ at, measured }: DataLoss): boolean => {
+    if (measured?.isManual === true) return false;
     if (measured?.transactions === 0 && measured.isIncomplete !== true) return false;
     if (typeof timeline === 'number' && point.kind === 'latest') {
       return timeline === (measured?.timeline ?? timeline);
@@ -79,6 +80,7 @@ function formatLoss(loss: DataLoss, now: Date): string {
 function lossHeading({ measured, isGivenUp, isUnacknowledged }: DataLoss): string {
   if (isGivenUp === true) return 'data discarded by a restore';
   if (isUnacknowledged === true) return 'unacknowledged commits discarded';
+  if (measured?.isManual === true) return 'data from a manual promotion lost';
   return measured === null ? 'possible data loss' : 'data lost';
 }
 

@@ -22,7 +22,8 @@ import { countMissingFailoverSlots } from '../replication/subscribers';
 import { getCommitHolders } from '../replication/sync';
 import { findLostConfirmation } from '../replication/confirmed';
 import { areEnoughPeersReporting } from './fencing-quorum';
-import { findTermStart, findStoppedCandidateEnd } from './pending-promotion';
+import { checkManualTimeline } from './manual-timelines';
+import { findLastUsedTimeline, findTermStart, findStoppedCandidateEnd } from './pending-promotion';
 import { getConfirmedLsns, lastKnownPrimaryLsn } from './primary-position';
 import { failoverPriority } from './priority';
 import { describeDiskFault } from '../servers/disk-health';
@@ -197,7 +198,10 @@ function checkAvailability(server: ServerView, view: ClusterView): PromotionBloc
   if (hasSupersededData(server.report, view.state)) {
     return persistentBlocker('the server has data from a different major version');
   }
-  const because = findDataVolumeProblem(server, view) ?? describeDiskFault(server);
+  const because =
+    findDataVolumeProblem(server, view) ??
+    describeDiskFault(server) ??
+    checkManualTimeline(server, view, findLastUsedTimeline(view));
   return because === null ? null : persistentBlocker(because);
 }
 

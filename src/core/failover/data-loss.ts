@@ -12,6 +12,10 @@ export const getDataLossStatus = ({ kind, loss }: LastRoleChange): DataLossStatu
 export const isDataLoss = ({ isGivenUp, isUnacknowledged }: DataLoss): boolean =>
   isGivenUp !== true && isUnacknowledged !== true;
 
+/** Such commits were never part of the cluster's history, so no change of primary lost them. */
+export const isFromManualPromotion = ({ measured }: DataLoss): boolean =>
+  measured?.isManual === true;
+
 /**
  * Returns the total bytes of WAL known to be lost. Several servers can report the same lost WAL, so
  * the loss is counted only once per term.
@@ -29,7 +33,9 @@ export function summarizeDataLossForTerms(
   losses: readonly DataLoss[],
   terms: readonly number[],
 ): Required<Pick<LastRoleChange, 'loss' | 'lostBytes'>> {
-  const entries = losses.filter((loss) => terms.includes(loss.term) && isDataLoss(loss));
+  const entries = losses.filter(
+    (loss) => terms.includes(loss.term) && isDataLoss(loss) && !isFromManualPromotion(loss),
+  );
   if (entries.length === 0) return { loss: 'none', lostBytes: 0 };
   const isUnknown = entries.some(
     ({ measured }) => measured === null || (measured.isIncomplete === true && measured.bytes === 0),

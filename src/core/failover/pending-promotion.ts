@@ -8,6 +8,7 @@ import { type WalPosition } from '../replication/types';
 import { type ClusterView, type ServerView } from '../situation';
 import { type ClusterState, type PendingPromotion, type RoleChange } from '../state';
 import { coversOnlyThisTerm } from '../replication/sync';
+import { listManualTimelines } from './manual-timelines';
 
 /** After this long, the old primary prepares to take over again. */
 const PROMOTION_OVERDUE_MS = 5_000;
@@ -26,22 +27,26 @@ export function findTermStart(state: ClusterState): PendingPromotion | null {
   return isUnfollowed ? promotion : findPendingPromotion(state);
 }
 
+/** The highest timeline ID that the operator's promotions may have used. */
+export function findLastUsedTimeline(view: ClusterView, change = view.state.change): number {
+  const before = findPendingPromotion(view.state);
+  return before === null
+    ? (view.state.timeline ?? 0) + (change?.earlierTerms?.length ?? 0)
+    : before.reservedTimeline + (isUnpromoted(view) && hasAnsweredRollCall(view) ? 0 : 1);
+}
+
 export function buildPendingPromotion(
   view: ClusterView,
   change: RoleChange,
   start: WalPosition,
 ): PendingPromotion {
   const { state, servers } = view;
-  const before = findPendingPromotion(state);
-  const used =
-    before === null
-      ? (state.timeline ?? 0) + (change.earlierTerms?.length ?? 0)
-      : before.reservedTimeline + (isUnpromoted(view) && hasAnsweredRollCall(view) ? 0 : 1);
   return {
     term: state.term + 1,
     start,
     reservedTimeline: Math.max(
-      used,
+      findLastUsedTimeline(view, change),
+      ...listManualTimelines(view),
       start.timeline,
       view.primary?.lastReport?.archive?.window?.timeline ?? 0,
     ),

@@ -136,6 +136,8 @@ export type PostgresReport =
       readonly control: ControlData | null;
       /** Whether `standby.signal` exists, so that PostgreSQL would start as a standby. */
       readonly standbySignal: boolean;
+      /** The timeline that this server began when it was promoted by hand, until it has rejoined. */
+      readonly manualTimeline?: number;
     }
   /**
    * `unknown` means that PostgreSQL is running but not responding. If `hasExited` is set, it means
@@ -253,6 +255,8 @@ export interface WalDivergence {
   readonly isIncomplete?: true;
   /** Set if commits may have been acknowledged without a standby (see `SyncOverride`). */
   readonly wasSyncOverridden?: true;
+  /** Set if the server was promoted by hand. `term` is then the term in which it rejoined. */
+  readonly isManual?: true;
   /** The times of the first and last commit (ISO 8601); null if there are no commits. */
   readonly firstCommitAt: string | null;
   readonly lastCommitAt: string | null;

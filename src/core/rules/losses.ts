@@ -13,7 +13,7 @@ import { type ServerView, type ClusterView } from '../situation';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { recordInterruptions } from '../transitions/interruptions';
 import {
-  isLossLimitedToUnacknowledgedCommits,
+  classifyDivergence,
   clearSuspectedDataLoss,
   describeLostTransactions,
   recordMeasuredDataLoss,
@@ -158,11 +158,11 @@ function measured(view: ClusterView, server: ServerView, divergence: WalDivergen
   return recordMeasuredDataLoss(state, server.name, divergence, situation.now, subscriptions);
 }
 
-function describeLossKind(state: ClusterState, { term }: WalDivergence): string {
-  if (state.restoredTerms?.includes(term) === true) return 'data discarded by a restore';
-  return isLossLimitedToUnacknowledgedCommits(state, term)
-    ? 'unacknowledged commits discarded'
-    : 'data lost';
+function describeLossKind(state: ClusterState, divergence: WalDivergence): string {
+  const { isGivenUp, isUnacknowledged } = classifyDivergence(state, divergence);
+  if (isGivenUp === true) return 'data discarded by a restore';
+  if (divergence.isManual === true) return 'data from a manual promotion lost';
+  return isUnacknowledged === true ? 'unacknowledged commits discarded' : 'data lost';
 }
 
 const describeDivergence = (divergence: WalDivergence): string =>

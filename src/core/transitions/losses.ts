@@ -1,5 +1,9 @@
 /** State transitions that update the data loss records and their summary in `lastChange`. */
-import { summarizeDataLossForTerms } from '../failover/data-loss';
+import {
+  isDataLoss,
+  isFromManualPromotion,
+  summarizeDataLossForTerms,
+} from '../failover/data-loss';
 import { type LosslessFailoverProof } from '../failover/loss-proof';
 import { spanOf } from '../postgres/position';
 import { type WalDivergence } from '../protocol';
@@ -123,26 +127,27 @@ export function recordMeasuredDataLoss(
     server,
     measured,
     ...(isLost ? { subscriptions: lacking } : {}),
-    ...(state.restoredTerms?.includes(term) === true ? { isGivenUp: true } : {}),
-    ...(isLossLimitedToUnacknowledgedCommits(state, term) ? { isUnacknowledged: true } : {}),
+    ...classifyDivergence(state, measured),
   };
   return setDataLossRecords(state, [...state.losses.filter((each) => !isPending(each)), loss]);
 }
 
 /**
- * Whether all commits lost from this term were unacknowledged. It is not enough that synchronous
- * replication protected the failover that ended the term, because a later failover or restore can
- * still discard the term's commits.
+ * Determines whether discarded WAL is harmless. It is not enough that synchronous replication protected the
+ * failover that ended the term, because a later failover or restore can still discard the term's commits.
  */
-export function isLossLimitedToUnacknowledgedCommits(
+export function classifyDivergence(
   { synchronousTerms = [], restoredTerms = [], losses }: ClusterState,
-  term: number,
-): boolean {
-  return (
-    synchronousTerms.includes(term) &&
-    restoredTerms.every((restored) => restored < term) &&
-    losses.every((loss) => loss.term < term || loss.isUnacknowledged === true)
-  );
+  { term, isManual }: WalDivergence,
+): Pick<DataLoss, 'isGivenUp' | 'isUnacknowledged'> {
+  if (isManual === true) return {};
+  if (restoredTerms.includes(term)) return { isGivenUp: true };
+  const later = losses.filter((loss) => loss.term >= term && !isFromManualPromotion(loss));
+  if (!synchronousTerms.includes(term) || later.some(isDataLoss)) return {};
+  const wasRestored =
+    restoredTerms.some((restored) => restored > term) ||
+    later.some(({ isGivenUp }) => isGivenUp === true);
+  return wasRestored ? { isGivenUp: true } : { isUnacknowledged: true };
 }
 
 export function describeLostTransactions({ transactions, isIncomplete }: WalDivergence): string {

@@ -58,7 +58,7 @@ import { damageNoteFile } from '../../core/archive/damaged-wal';
 import { moveDurably, salvageSegment, openCopyPath } from './salvage';
 import { hashWithoutPadding } from './segment-padding';
 import { SegmentChecker, type SegmentCheckerOptions, type WalSource } from './segment-checker';
-import { readWithheldTimeline } from './withheld-wal';
+import { isManualTimeline } from './manual-timeline';
 import { type Permitted } from '../../core/retention/permit';
 
 export interface ArchiveStoreOptions {
@@ -97,7 +97,7 @@ export interface PutOptions {
   readonly isArchived?: boolean;
 }
 
-type PutResult = 'stored' | 'present' | 'damaged' | 'withheld';
+type PutResult = 'stored' | 'present' | 'damaged' | 'declined';
 
 const DISAPPEARED = 'the file is missing';
 const WAL = 'wal';
@@ -152,12 +152,12 @@ export class ArchiveStore {
    * Archives the file at `path`. Returns `present` if it is already archived with identical
    * content, apart from the padding after a switch record, and throws `ArchiveConflict` if the content
    * differs. A `damaged` segment is kept outside the inventory. This is not an error, because it must
-   * not hold up later WAL. A file from the timeline of a manual promotion is `withheld`, and not stored.
+   * not hold up later WAL. A file from the timeline of a manual promotion is `declined`, and not stored.
    */
   async put(file: WalFile, path: string, options: PutOptions = {}): Promise<PutResult> {
     const name = formatWalFileName(file);
     return await this.#fileOperations.run(name, async () => {
-      if (file.timeline >= (await readWithheldTimeline(dirname(path)))) return 'withheld';
+      if (await isManualTimeline(dirname(path), file.timeline)) return 'declined';
       const source = await openSource(path);
       try {
         return await this.#withVolumeErrors(`could not store ${name}`, async () => {

@@ -258,8 +258,8 @@ export class Archive implements WalRetentionPort {
         isEnabled,
         run: async () => {
           const end = walEnd();
-          const isWithheld = end !== null && (await this.manualPromotions.detect());
-          await this.#components?.openSegmentArchiver.follow(isWithheld ? null : end);
+          const isManual = end !== null && (await this.manualPromotions.detect());
+          await this.#components?.openSegmentArchiver.follow(isManual ? null : end);
         },
       }),
     ];

@@ -90,7 +90,7 @@ const DEFERRAL_MAX_MS = 5000;
  */
 const ACKNOWLEDGED_FILES_MAX = 2 * AHEAD_MAX;
 
-class WithheldError extends Error {
+class ManualTimelineError extends Error {
   override readonly message =
     'this standby was not promoted by pgswarm, so its new timeline is not archived';
 }
@@ -157,7 +157,7 @@ export class Archiver {
       return SUCCESS_RESPONSE;
     } catch (error) {
       // The server is about to be rewound, so no later success would clear a failure.
-      if (!(error instanceof WithheldError)) this.#recordFailure(name, error);
+      if (!(error instanceof ManualTimelineError)) this.#recordFailure(name, error);
       return createRetryResponse(errorMessage(error));
     }
   }
@@ -248,7 +248,7 @@ export class Archiver {
     const startedAtMs = performance.now();
     this.#running += 1;
     try {
-      if ((await store.put(file, path)) === 'withheld') throw new WithheldError();
+      if ((await store.put(file, path)) === 'declined') throw new ManualTimelineError();
       const bytes = file.kind === 'segment' ? segmentBytes : 0;
       meter?.archived(bytes, performance.now() - startedAtMs);
     } catch (error) {

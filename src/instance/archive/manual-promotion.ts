@@ -9,7 +9,7 @@ import { KeyedQueue } from '../../adapters/keyed-queue';
 import { removeFileDurably, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { hasStandbySignal } from '../postgres/data-directory';
 import { findNewestWalTimeline } from './remaining-wal';
-import { manualPromotionMarkerPath } from './withheld-wal';
+import { manualPromotionMarkerPath } from './manual-timeline';
 
 export class ManualPromotionGuard {
   /** An assigned primary owns its timeline, regardless of who promoted it. */
@@ -46,17 +46,21 @@ export class ManualPromotionGuard {
         await removeFileDurably(marker);
         return false;
       }
-      if (!(await pathExists(marker))) {
-        await writeFileDurably(marker, `${await findNewestWalTimeline(this.#walDirectory)}\n`);
-      }
-      return true;
+      if (await pathExists(marker)) return true;
+      // `standby.signal` is also missing from a data directory that has been emptied.
+      const timeline = await findNewestWalTimeline(this.#walDirectory);
+      if (timeline > 1) await writeFileDurably(marker, `${timeline}\n`);
+      return timeline > 1;
     });
   }
 
-  /** Call this after PostgreSQL has stopped, before the data directory is changed. */
+  /** Call this after PostgreSQL has exited, before the data directory is changed. */
   async detectAfterStop(): Promise<void> {
-    await this.detect();
-    this.#isStandbyExpected = false;
+    try {
+      await this.detect();
+    } finally {
+      this.#isStandbyExpected = false;
+    }
   }
 
   async #serialize<T>(update: (marker: string) => Promise<T>): Promise<T> {

@@ -32,7 +32,7 @@ import { listPartialSegments } from './open-segment';
 import { type DatabaseSystemIdentity } from './peer-archives';
 import { getOpenSegmentDirectory, openCopyPath } from './salvage';
 import { readOpenCopy } from './stored-wal';
-import { readWithheldTimeline } from './withheld-wal';
+import { isManualTimeline, readManualTimeline } from './manual-timeline';
 
 interface RemainingWalContext {
   readonly store: ArchiveStore;
@@ -103,9 +103,9 @@ export async function findNewestWalTimeline(walDirectory: string): Promise<numbe
 /** PostgreSQL must be stopped. */
 export async function archiveUnfinishedSegments(context: RemainingWalContext): Promise<void> {
   const { walDirectory, database, next } = context;
-  const withheld = await readWithheldTimeline(walDirectory);
+  const manual = (await readManualTimeline(walDirectory)) ?? Infinity;
   const segments = (await listUnmarkedSegments(walDirectory, database.segmentBytes)).filter(
-    (each) => each.timeline < withheld,
+    (each) => each.timeline < manual,
   );
   const timeline = Math.max(segments.at(-1)?.timeline ?? 0, next?.timeline ?? 0);
   const candidates = createSegmentInventory(
@@ -116,7 +116,7 @@ export async function archiveUnfinishedSegments(context: RemainingWalContext): P
     // The files after the last one with WAL are recycled segments.
     if (!hasWal && segment.number > (next?.number ?? 0)) break;
   }
-  if ((context.checkpoint?.timeline ?? 0) < withheld) await noteLostCheckpoint(context);
+  if ((context.checkpoint?.timeline ?? 0) < manual) await noteLostCheckpoint(context);
 }
 
 async function noteLostCheckpoint({
@@ -145,8 +145,7 @@ async function archiveSegment(
   };
   if (store.has(file)) return true;
   const path = join(walDirectory, file.segment);
-  const isWithheld = segment.timeline >= (await readWithheldTimeline(walDirectory));
-  const own = isWithheld
+  const own = (await isManualTimeline(walDirectory, segment.timeline))
     ? Buffer.alloc(0)
     : await readFile(path).catch(fallbackIfNotFound(Buffer.alloc(0)));
   const copy = await readOpenCopy(store, file);

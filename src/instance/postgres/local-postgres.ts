@@ -33,6 +33,7 @@ import { type Lsn } from '../../core/postgres/lsn';
 import { hasReached, type Position, positionAt } from '../../core/postgres/position';
 import { type ControlData, type PostgresReport, type ServerProblem } from '../../core/protocol';
 import { type ForkPoint } from '../../core/replication/timelines';
+import { readManualTimeline } from '../archive/manual-timeline';
 import { type CheckpointMonitor } from './checkpoint-progress';
 import {
   hasPostgresData,
@@ -93,6 +94,8 @@ export interface LocalPostgresOptions {
   readonly onInterruption?: (reason: 'Crashed' | 'SessionsEnded', message: string) => void;
   /** Called before a primary starts, and when it begins to recover from a backend's crash. */
   readonly holdSubscriptions?: () => Promise<void>;
+  /** Called when PostgreSQL has exited, before the data directory is inspected. */
+  readonly afterExit?: () => Promise<void>;
   /** Whether the data disk has hung for so long that a clean shutdown cannot be expected. */
   readonly isDiskHung?: () => boolean;
   /** Called while a checkpoint is awaited, with whether the checkpointer is making progress. */
@@ -308,7 +311,12 @@ export class LocalPostgres {
       const control = (await hasPostgresData(directory))
         ? await read(directory, binDirectory)
         : null;
-      this.#stopped = { state: 'stopped', control, standbySignal };
+      const manualTimeline = await readManualTimeline(join(directory, 'pg_wal'));
+      // Deleting `standby.signal` from a running standby leaves the marker too, but promotes nothing.
+      const wasPromoted =
+        manualTimeline !== null && control?.clusterState !== 'shut down in recovery';
+      const manual = wasPromoted ? { manualTimeline } : {};
+      this.#stopped = { state: 'stopped', control, standbySignal, ...manual };
     } catch (error) {
       this.#isUnreadable = true;
       throw explainPostgresFailure(error, CONTROL_DATA_ERROR_CONTEXT);
@@ -622,6 +630,7 @@ export class LocalPostgres {
       this.#crashes = 0;
       this.#reportEndedSessions();
     } else if (!this.lacksDirectory) this.#recordCrash(exit);
+    await this.#options.afterExit?.();
     try {
       await this.inspect();
     } catch (error) {

@@ -106,14 +106,15 @@ export async function findAndRecordWalMismatch(
   const { dataVolume } = context.environment;
   if (postgres.report.state !== 'stopped') return null;
   // Before 0.5.0, two servers that were promoted at the same LSN could choose the same timeline ID.
-  const isOwnTimelineShared =
-    lineage.history.length > 0 &&
-    findForkPoint(lineage, upstreamContext.timelineInfo) === 'endless';
-  if (!postgres.report.standbySignal && !isOwnTimelineShared) return null;
+  const fork = findForkPoint(lineage, upstreamContext.timelineInfo);
+  const isOwnTimelineShared = lineage.history.length > 0 && fork === 'endless';
+  const manualLsn = findSharedManualStart(lineage, fork, postgres.report.manualTimeline);
+  if (!postgres.report.standbySignal && !isOwnTimelineShared && manualLsn === null) return null;
   if (await hasBackupLabel(dataDirectory(dataVolume))) return null;
   try {
     const own = { ...lineage, wal: await getWalDirectory(context) };
-    const strayLsn = await findWalMismatchBeforeLsn(control.endLsn, own, upstreamContext);
+    const strayLsn =
+      manualLsn ?? (await findWalMismatchBeforeLsn(control.endLsn, own, upstreamContext));
     if (strayLsn === null) return null;
     await recordWalMismatchLsn(dataVolume, strayLsn);
     state.set({ markers: await readVolumeMarkers(dataVolume) });
@@ -122,6 +123,19 @@ export async function findAndRecordWalMismatch(
     log.warn('Could not compare WAL with the upstream', { error: errorMessage(error) });
     return null;
   }
+}
+
+/**
+ * Returns the start of a manual promotion's timeline if the upstream's history seems to include it. The
+ * upstream has then used the same ID at the same LSN, and has none of that WAL.
+ */
+function findSharedManualStart(
+  { timeline, history }: TimelineHistory,
+  fork: ReturnType<typeof findForkPoint>,
+  manualTimeline: number | undefined,
+): Lsn | null {
+  if (timeline !== manualTimeline || fork === 'unrelated') return null;
+  return fork === 'endless' || fork.timeline === timeline ? (history.at(-1)?.endLsn ?? null) : null;
 }
 
 /** Reads a stopped server's timeline history and a lower bound for its final LSN. */

@@ -52,6 +52,7 @@ export interface SaveDivergedWalOptions {
   /** The term in which the diverged WAL was written, as far as this server knows. */
   readonly term: number;
   readonly syncOverride?: SyncOverride | undefined;
+  readonly isManual?: boolean;
   readonly now: Date;
 }
 
@@ -80,6 +81,7 @@ export async function saveDivergedWal(
     transactions: summary.commits,
     ...(isComplete ? {} : { isIncomplete: true }),
     ...(options.syncOverride?.term === term ? { wasSyncOverridden: true } : {}),
+    ...(options.isManual === true ? { isManual: true } : {}),
     firstCommitAt: summary.firstCommitAt,
     lastCommitAt: summary.lastCommitAt,
     keptIn: join('diverged', name),

@@ -5,6 +5,7 @@ import {
   createStalenessTracker,
   createProxyReporter,
 } from '../endpoint-report';
+import { errorMessage } from '../../core/errors';
 import { DatabaseInspector } from '../postgres/database-inspector';
 import { startWatchdog, type Watchdog } from '../lease/watchdog';
 import { LocalPostgres } from '../postgres/local-postgres';
@@ -101,6 +102,11 @@ function createPostgres(
     log,
     onInterruption: (reason, message) => state.interrupted(reason, message),
     holdSubscriptions: async () => await holdSubscriptions(state, machine),
+    afterExit: async () => {
+      await archive.manualPromotions.detectAfterStop().catch((error: unknown) => {
+        log.error('Could not check for a manual promotion', { error: errorMessage(error) });
+      });
+    },
     isDiskHung: () => isDiskHung(diskHealth.report().dataDisk),
     onCheckpointProgress: (isCheckpointing) => state.set({ isCheckpointing }),
     withClientsPaused: async (stop) => {

@@ -1,14 +1,18 @@
 /** Steps in which a standby is promoted without pgswarm. */
+import { errorMessage } from '../../../src/core/errors';
 import { timelineHistoryFileName } from '../../../src/core/replication/timelines';
 import { type ClusterStatus } from '../../../src/core/status';
 import { type Random } from '../../sim/kernel/random';
-import { type Life } from '../life';
+import { Difference, type Life } from '../life';
 import { CLUSTER } from '../place/place';
 import { isWell, KEPT, untilWell } from '../settle';
-import { mark } from './marks';
+import { mark, untilEverywhere } from './marks';
 
 const isStreaming = ({ servers }: ClusterStatus, server: string): boolean =>
   servers.some(({ name, streaming }) => name === server && streaming);
+
+const isRunning = ({ servers }: ClusterStatus, server: string): boolean =>
+  servers.some(({ name, state }) => name === server && state === 'running');
 
 /**
  * Promotes a standby, and then runs the shell commands that `submit` returns. `$0` is the data directory,
@@ -82,6 +86,34 @@ export async function promoteByHand(life: Life, random: Random): Promise<void> {
   );
 }
 
+async function switchTo(life: Life, target: string, ...flags: readonly string[]): Promise<void> {
+  const timeline = life.place.status()!.timeline!;
+  await life.place.sessions.close();
+  await life.type('promote', CLUSTER, target, '--yes', ...flags);
+  await life.until(
+    `${target} to be promoted`,
+    (status) => status.primary === target && status.timeline! > timeline,
+  );
+}
+
+/** Kills the container once `work` has ended, and returns a function that starts it again. */
+async function promoteAndTakeDown(
+  life: Life,
+  server: string,
+  work?: Promise<unknown>,
+): Promise<() => void> {
+  await life.until('the standby to stream', (status) => isStreaming(status, server));
+  life.say(`promoting ${server}, and killing its container`);
+  // PostgreSQL's archiver does not always get this far before the server is stopped.
+  await promoteAndSubmit(life, server, (file, archive) => [
+    `until ${archive(`$0/pg_wal/${file}`)}; do [ $? = 130 ] || break; sleep 0.01; done`,
+  ]);
+  await work;
+  const restart = await life.place.swarm.takeDown(server);
+  await life.place.sessions.close();
+  return restart;
+}
+
 /**
  * The standby goes down before the others learn of its timeline, so their next promotion takes the same
  * ID. The standby then returns and becomes the primary.
@@ -89,28 +121,75 @@ export async function promoteByHand(life: Life, random: Random): Promise<void> {
 export async function promoteUnseen(life: Life, random: Random): Promise<void> {
   const server = random.pick(life.standbys);
   const other = random.pick(life.standbys.filter((name) => name !== server));
-  const switchTo = async (target: string): Promise<void> => {
-    const timeline = life.place.status()!.timeline!;
-    await life.place.sessions.close();
-    await life.type('promote', CLUSTER, target, '--yes');
-    await life.until(
-      `${target} to be promoted`,
-      (status) => status.primary === target && status.timeline! > timeline,
-    );
-  };
-  await life.until('the standby to stream', (status) => isStreaming(status, server));
-  life.say(`promoting ${server}, and killing its container`);
-  // PostgreSQL's archiver does not always get this far before the server is stopped.
-  await promoteAndSubmit(life, server, (file, archive) => [
-    `until ${archive(`$0/pg_wal/${file}`)}; do [ $? = 130 ] || break; sleep 0.01; done`,
-  ]);
-  const restart = await life.place.swarm.takeDown(server);
-  await life.place.sessions.close();
+  const restart = await promoteAndTakeDown(life, server);
   await mark(life);
-  await switchTo(other);
+  await switchTo(life, other);
   await mark(life);
   restart();
   await life.until('the standby to return', (status) => isStreaming(status, server));
   await untilWell(life);
-  await switchTo(server);
+  await switchTo(life, server);
+}
+
+const FORCED = ['--accept-data-loss', '--primary-is-dead'];
+
+/** A restore reads a timeline's last segment from its successor, so only earlier ones can be mixed. */
+const FILL_SEGMENTS = `do $$ begin
+  while pg_is_in_recovery() loop perform pg_sleep(0.001); end loop;
+  for n in 1..2 loop
+    perform pg_logical_emit_message(false, 'life', repeat('x', pg_backend_pid() % 1000)), pg_switch_wal();
+  end loop;
+end $$`;
+
+/**
+ * Like `promoteUnseen`, but the standby returns while the others are down, and its promotion is forced. No
+ * row changes in between, so every outcome must keep all rows. After a crash, both timelines usually
+ * begin at the same LSN and have identical history files.
+ */
+export async function forceUnseen(life: Life, random: Random): Promise<void> {
+  const { place, primary } = life;
+  const server = random.pick(life.standbys);
+  const other = random.pick(life.standbys.filter((name) => name !== server));
+  await untilEverywhere(life, await mark(life));
+  // The session must be open before the promotion.
+  await place.sessions.query(server, 'postgres', 'select');
+  const filling = place.sessions
+    .query(server, 'postgres', FILL_SEGMENTS)
+    .catch((error: unknown) => life.say(`${server} was stopped first: ${errorMessage(error)}`));
+  const restart = await promoteAndTakeDown(life, server, filling);
+  if (random.chance(0.5)) {
+    const restartPrimary = await place.swarm.takeDown(primary);
+    await life.until('the primary to fail', (status) => !isRunning(status, primary));
+    await switchTo(life, other, ...FORCED);
+    restartPrimary();
+  } else await switchTo(life, other);
+  await life.until('the former primary to follow', (status) => isStreaming(status, primary));
+  await life.sql('postgres', "select pg_logical_emit_message(false, 'life', ''), pg_switch_wal()");
+  await place.sessions.close();
+  const restarts = [await place.swarm.takeDown(primary), await place.swarm.takeDown(other)];
+  const sinceMs = performance.now();
+  restart();
+  await life.until(
+    'only the standby to report',
+    (status) =>
+      !isRunning(status, other) &&
+      place.reportsSince(sinceMs).some((report) => report.server === server),
+  );
+  const { code, text } = await life.attempt(
+    'promote',
+    CLUSTER,
+    server,
+    '--yes',
+    ...FORCED,
+    '--wait',
+    '30',
+  );
+  life.say(text);
+  if (code !== 0 && !text.includes('promoted by hand')) {
+    throw new Difference(`the promotion failed for another reason:\n${text}`);
+  }
+  for (const each of restarts) each();
+  await life.until('every server to run', (status) => isWell(status, life.wanted.servers));
+  // A restore in place reads the primary's archive.
+  if (life.primary !== other) await switchTo(life, other);
 }
