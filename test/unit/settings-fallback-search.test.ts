@@ -52,7 +52,7 @@ describe('a start after an aborted one', () => {
     for (const cause of ['a repaired fault', 'the settings']) {
       it(`blames only the real cause: ${cause}, abort in attempt ${abortedAttempt}`, async () => {
         const controller = new AbortController();
-        let [attempts, isFaulty] = [0, true];
+        let [attempts, isFaulty, expectations] = [0, true, 0];
         const start = async (): Promise<void> => {
           attempts += 1;
           if (attempts === abortedAttempt) {
@@ -76,7 +76,7 @@ describe('a start after an aborted one', () => {
               prepare: ignore,
               withhold: ignore,
             },
-            manualPromotions: { expectRole: ignore },
+            manualPromotions: { expectRole: () => (expectations += 1) },
           },
           diskSpace: { beforeStart: ignore },
           environment: {
@@ -96,6 +96,8 @@ describe('a start after an aborted one', () => {
         isFaulty = false;
         await startPostgres(context, new AbortController().signal);
 
+        // The exit of a failed attempt disarms the guard against manual promotions.
+        expect(expectations).to.equal(attempts);
         const isBlamed = cause === 'the settings';
         expect(await installed()).to.match(
           isBlamed ? /max_connections = '?100/ : /max_connections = '?200/,

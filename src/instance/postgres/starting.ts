@@ -155,7 +155,6 @@ export async function startPostgres(
   archive.withhold(false);
   const directory = dataDirectory(environment.dataVolume);
   const isStandby = await hasStandbySignal(directory);
-  await archive.manualPromotions.expectRole(isStandby ? 'standby' : 'primary');
   const isPrimary = options.isClientAccessDisabled !== true && !isStandby;
   const { task } = state.values.assignment ?? {};
   const isRoleChangeImminent = task?.kind === 'standby' && task.isRoleChanging === true;
@@ -163,6 +162,7 @@ export async function startPostgres(
   await clearStaleTimelineWal(context);
   const starting = async (how = {}): Promise<void> => {
     await prerequisite;
+    await archive.manualPromotions.expectRole(isStandby ? 'standby' : 'primary');
     await postgres.start(signal, { ...options, ...how });
   };
   const sync = task?.kind === 'primary' || task?.kind === 'standby' ? task.sync : null;
