@@ -11,6 +11,11 @@ const CASES = [
   ['an earlier operator reserves no ID', 'pg3', {}, 2],
 ] as const;
 
+/** The commit must precede the instance manager's reaction. */
+const PROMOTE_AND_COMMIT = `do $$ begin perform pg_promote(false);
+  while pg_is_in_recovery() loop perform pg_sleep(0.001); end loop; commit;
+  insert into numbers (filler) select 'by hand' from generate_series(1, 500); end $$`;
+
 describe('a second promotion at one LSN', function () {
   this.timeout(300_000);
 
@@ -67,10 +72,7 @@ describe('a standby that was promoted by hand at the LSN of a later failover', f
         const pg2 = servers.at('pg2');
         await servers.write(10);
         await servers.leader.stopFor('pg2', 'pg1');
-        // The commit must precede the instance manager's reaction.
-        await pg2.sql(`do $$ begin perform pg_promote(false);
-          while pg_is_in_recovery() loop perform pg_sleep(0.001); end loop; commit;
-          insert into numbers (filler) select 'by hand' from generate_series(1, 500); end $$`);
+        await pg2.sql(PROMOTE_AND_COMMIT);
         await servers.stop('pg2');
         expect(servers.leader.last('pg2')?.postgres).to.include({ manualTimeline: 2 });
 
@@ -86,6 +88,48 @@ describe('a standby that was promoted by hand at the LSN of a later failover', f
         expect(await pg2.sql('select count(*) from numbers')).to.equal('11');
         const { divergence } = servers.leader.last('pg2')!;
         expect(divergence).to.include({ transactions: 1, timeline: 1, isManual: true });
+      } finally {
+        await servers.end();
+      }
+    });
+  }
+});
+
+describe('the rewind of a standby that was promoted by hand', function () {
+  this.timeout(300_000);
+
+  for (const isAhead of [false, true]) {
+    it(`leaves none of its timeline, and ${isAhead ? 'counts replicated commits as lost in the failover' : 'reports its commit'}`, async function () {
+      const binDirectory = findBinDirectory();
+      if (binDirectory === null || runAs() === null) this.skip();
+      const servers = await LocalCluster.create(binDirectory, NAMES, settingsWith({}));
+      try {
+        const pg2 = servers.at('pg2');
+        await servers.write(10);
+        await servers.expectSameRows('pg3');
+        if (isAhead) {
+          await servers.at('pg3').die();
+          await servers.write(1);
+        }
+        await servers.expectSameRows('pg2');
+        await pg2.sql(PROMOTE_AND_COMMIT);
+        await servers.stop('pg2');
+        if (isAhead) {
+          await servers.stop('pg1');
+          await servers.at('pg3').start();
+          await servers.until('pg3', ({ postgres }) => postgres.state === 'standby');
+          await servers.promote('pg3', { reservedTimeline: 2 });
+        }
+        await servers.write(1);
+        await servers.follow('pg2');
+        await servers.expectSameRows('pg2');
+        const left = "select count(*) from pg_ls_waldir() where name ~ '^00000002.{16}$'";
+        expect(await pg2.sql(left)).to.equal('0');
+        const { divergence } = servers.leader.last('pg2')!;
+        expect(divergence?.transactions).to.be.at.least(1);
+        expect([divergence?.isManual, divergence?.wasSyncOverridden]).to.deep.equal(
+          isAhead ? [undefined, true] : [true, undefined],
+        );
       } finally {
         await servers.end();
       }

@@ -186,10 +186,19 @@ describe('the data loss of a failover', () => {
   });
 
   it('is not raised by commits that a later restore has discarded on purpose', () => {
-    const kinds = (state: ClusterState): unknown =>
-      rejoined({ ...state, restoredTerms: [2] }, { divergence }).losses.map(isDataLoss);
-    expect(kinds(failedOver('synchronous'))).to.deep.equal([false]);
-    expect(kinds(failedOver(null))).to.deep.equal([true]);
+    const ledger = {
+      lineage: { recordId: 'other', revision: 0, terms: [] },
+      written: [],
+      confirmed: { term: 1, lsns: { pg1: divergence.toLsn, pg2: divergence.toLsn } },
+    };
+    const kinds = (state: ClusterState, more: Partial<WalDivergence>): unknown =>
+      rejoined(
+        { ...state, restoredTerms: [2] },
+        { divergence: { ...divergence, ...more }, ledger },
+      ).losses.map(isDataLoss);
+    expect(kinds(failedOver('synchronous'), { isRestorePoint: true })).to.deep.equal([false]);
+    expect(kinds(failedOver('synchronous'), {})).to.deep.equal([true]);
+    expect(kinds(failedOver(null), { isRestorePoint: true })).to.deep.equal([true]);
   });
 
   it('excludes the commits of a manual promotion, which are reported separately', () => {

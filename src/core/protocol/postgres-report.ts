@@ -255,7 +255,9 @@ export interface WalDivergence {
   readonly isIncomplete?: true;
   /** Set if commits may have been acknowledged without a standby (see `SyncOverride`). */
   readonly wasSyncOverridden?: true;
-  /** Set if the server was promoted by hand. `term` is then the term in which it rejoined. */
+  /** Set if `fromLsn` is the target of an accepted restore, and not the point of a failover. */
+  readonly isRestorePoint?: true;
+  /** Set if all commits followed a manual promotion. `term` is then the term in which the server rejoined. */
   readonly isManual?: true;
   /** The times of the first and last commit (ISO 8601); null if there are no commits. */
   readonly firstCommitAt: string | null;

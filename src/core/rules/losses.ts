@@ -141,12 +141,13 @@ export const dataLossRules: readonly Rule[] = [
 function withoutBrokenGuarantee(
   state: ClusterState,
   { report }: ServerView,
-  { term, fromLsn, wasSyncOverridden }: WalDivergence,
+  { term, fromLsn, wasSyncOverridden, isRestorePoint }: WalDivergence,
 ): ClusterState {
   const confirmed = report?.ledger?.confirmed;
   const isBroken =
     wasSyncOverridden === true ||
-    (confirmed?.term === term &&
+    (isRestorePoint !== true &&
+      confirmed?.term === term &&
       findLostConfirmation(confirmed, state.primary ?? '', fromLsn) !== null);
   if (!isBroken || state.synchronousTerms === undefined) return state;
   return { ...state, synchronousTerms: state.synchronousTerms.filter((each) => each !== term) };

@@ -84,7 +84,11 @@ export async function compareWalWithUpstream(
   if (strayLsn !== null) return { kind: 'stray', fromLsn: strayLsn };
   if (fork === 'endless') assertNotAhead(own, timelineInfo, upstream);
   else if (await extendsPastFork(context, own, fork, signal)) {
-    return { kind: 'diverged', fork };
+    // The upstream's own entry also tells whether a restore has caused the fork.
+    const entry = timelineInfo.history.find(
+      ({ timeline, endLsn }) => timeline === fork.timeline && endLsn === fork.endLsn,
+    );
+    return { kind: 'diverged', fork: entry ?? fork };
   } else await recordLosslessRejoin(context);
   const segment = MISSING_SEGMENT.exec(replicationError ?? '')?.[1];
   if (segment === undefined || (await upstreamHasSegment(upstream, secrets.replication, segment))) {

@@ -52,7 +52,8 @@ export interface SaveDivergedWalOptions {
   /** The term in which the diverged WAL was written, as far as this server knows. */
   readonly term: number;
   readonly syncOverride?: SyncOverride | undefined;
-  readonly isManual?: boolean;
+  /** The timeline that a manual promotion began after `term`. */
+  readonly manualTimeline?: number | undefined;
   readonly now: Date;
 }
 
@@ -81,13 +82,33 @@ export async function saveDivergedWal(
     transactions: summary.commits,
     ...(isComplete ? {} : { isIncomplete: true }),
     ...(options.syncOverride?.term === term ? { wasSyncOverridden: true } : {}),
-    ...(options.isManual === true ? { isManual: true } : {}),
+    ...(fork.abandoned === undefined ? {} : { isRestorePoint: true }),
+    ...(await attributeManualCommits(options, summary)),
     firstCommitAt: summary.firstCommitAt,
     lastCommitAt: summary.lastCommitAt,
     keptIn: join('diverged', name),
   };
   await writeFolder(options, summary, { name, divergence });
   return divergence;
+}
+
+/**
+ * A manual promotion begins no term, so its commits are counted in the current one. If the server also has
+ * replicated commits that the upstream lacks, they all count as a loss of the failover.
+ */
+async function attributeManualCommits(
+  { own, fork, source, term, manualTimeline }: SaveDivergedWalOptions,
+  { commits }: DivergedWalSummary,
+): Promise<Partial<Pick<WalDivergence, 'term' | 'isManual' | 'wasSyncOverridden'>>> {
+  if (manualTimeline === undefined) return {};
+  const ranges = timelineRangesAfterFork(own, fork).filter(
+    (each) => each.timeline < manualTimeline,
+  );
+  const replicated = await summarizeDivergedWal(ranges, source);
+  if (replicated.isComplete && replicated.commits + replicated.prepared === 0) {
+    return { term: term + 1, isManual: true };
+  }
+  return commits > replicated.commits ? { wasSyncOverridden: true } : {};
 }
 
 /** Reads the most recent `loss.json`, or returns null if there is none. */

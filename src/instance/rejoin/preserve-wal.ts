@@ -44,7 +44,7 @@ export async function preserveDivergedWal(
     term: getDivergedTerm(context),
     // A clone inherits the marker, but has acknowledged nothing.
     syncOverride: syncOverride?.term === primaryTerm ? syncOverride : undefined,
-    isManual: wasPromotedByHand(context),
+    manualTimeline: findManualTimeline(context),
     now: new Date(),
   }).finally(async () => {
     // pg_rewind must not take this segment for all WAL since the fork.
@@ -65,18 +65,19 @@ export async function preserveOwnTimeline(
   if (start !== undefined) await preserveDivergedWal(context, start, signal);
 }
 
-const wasPromotedByHand = ({ postgres: { report } }: ActionDependencies<'postgres'>): boolean =>
-  report.state === 'stopped' && report.manualTimeline !== undefined;
+const findManualTimeline = ({
+  postgres: { report },
+}: ActionDependencies<'postgres'>): number | undefined =>
+  report.state === 'stopped' ? report.manualTimeline : undefined;
 
 /**
  * Returns the term in which the diverged WAL was written. For a former primary, this is its last
- * term as primary. For a standby, it is the term before the current one. A manual promotion begins no
- * term, so its WAL is counted in the current one.
+ * term as primary. For a standby, it is the term before the current one.
  */
 function getDivergedTerm({ postgres, state }: ActionDependencies<'postgres' | 'state'>): number {
   const { assignment, markers } = state.values;
   const before = (assignment?.term ?? 1) - 1;
-  if (wasPromotedByHand({ postgres })) return before + 1;
+  if (findManualTimeline({ postgres }) !== undefined) return before;
   const wasPrimary = postgres.report.state === 'stopped' && !postgres.report.standbySignal;
   return wasPrimary ? (markers.primaryTerm ?? before) : before;
 }

@@ -34,6 +34,7 @@ import {
   clearRewindMarker,
 } from '../volume/volume';
 import { compareWalWithUpstream } from './compare';
+import { prepareManualWalRemoval } from './manual-wal';
 import { preserveDivergedWal } from './preserve-wal';
 import { getRejoinState } from './rejoin-method';
 import { measureDirectorySize, requireDataVolumeSpace } from './disk-space';
@@ -116,6 +117,7 @@ async function rewindMarked(
   const { dataVolume, binDirectory } = environment;
   const directory = dataDirectory(dataVolume);
   const restore = await saveManagedFiles(directory);
+  const removeManualWal = await prepareManualWalRemoval(join(directory, 'pg_wal'));
   const database = await findConnectableDatabase(upstream, secrets.replication);
   await writeRewindMarker(dataVolume, `to ${upstream.server}: ${because}`);
   try {
@@ -130,6 +132,7 @@ async function rewindMarked(
     if (error instanceof RewindError && !error.hasModifiedData) await clearRewindMarker(dataVolume);
     throw error;
   }
+  await removeManualWal();
   // pg_rewind also copied the source's configuration, including its name, role and upstream.
   await restore();
   await writeUpstreamConfig(directory, upstream, machine);
