@@ -147,6 +147,12 @@ const HUNTS: readonly FixedLife[] = [
     'full.1 commit.1 force-unseen.2 commit.2 latest.1',
   ),
   found(
+    'started-by-hand',
+    'a fenced standby runs without standby.signal',
+    '2,17,preferred,none,plain',
+    'full.1 commit.1 start-by-hand.10 commit.2 failover.1 start-by-hand.1 start-by-hand.2 commit.3 latest.1',
+  ),
+  found(
     'fast-clock',
     "the operator's clock is ahead",
     SINGLE,

@@ -51,6 +51,7 @@ const THEMES = {
         'promote-by-hand',
         'promote-unseen',
         'force-unseen',
+        'start-by-hand',
         'boundary-failover',
         'boundary-reconnect',
       ],
@@ -125,6 +126,7 @@ const NEEDS: Readonly<Record<string, (layout: Layout) => boolean>> = {
   'force-unseen': ({ servers, isDelayed }) => servers === 3 && !isDelayed,
   // These steps need a commit or an update while a possibly synchronous standby is down.
   failover: ({ servers, durability }) => servers > 1 && durability !== 'required',
+  'start-by-hand': ({ servers, durability }) => servers > 1 && durability !== 'required',
   'emptied-failover': ({ servers, durability }) => servers > 1 && durability === 'asynchronous',
   'boundary-failover': ({ servers, durability, isDelayed }) =>
     servers > 1 && !isDelayed && durability !== 'required',

@@ -7,7 +7,9 @@ import { text } from 'node:stream/consumers';
 import { expect } from 'chai';
 import { createLogger } from 'winston';
 import { parseWalFileName } from '../../src/core/archive/wal-files';
+import { type ControlData } from '../../src/core/protocol';
 import { Archive } from '../../src/instance/archive/archive';
+import { recordPrimaryTerm } from '../../src/instance/volume/volume';
 import { WorkerSupervisor } from '../../src/instance/workers/supervisor';
 import { eventually } from '../support/eventually';
 import { buildWal } from '../support/wal-segments';
@@ -19,12 +21,17 @@ const [OLD, NEW, OPEN] = [
   '000000020000000000000003',
 ];
 const HISTORY = '00000002.history';
+const STANDBY: ControlData = {
+  ...{ systemIdentifier: '7', timeline: 1, clusterState: 'in archive recovery' },
+  ...{ checkpointLsn: '0/100028', endLsn: '0/100090' },
+};
 
 describe('the archive of a standby that was promoted by hand', () => {
   const log = createLogger({ silent: true });
   let root: string;
   let archive: Archive;
   let supervisor: WorkerSupervisor;
+  let control: ControlData;
   const wal = (name: string): string => join(root, 'pgdata/pg_wal', name);
   const stored = (): string[] =>
     readdirSync(join(root, 'volume'), { recursive: true, encoding: 'utf8' })
@@ -38,6 +45,7 @@ describe('the archive of a standby that was promoted by hand', () => {
       walDirectory: wal(''),
       spoolDirectory: join(root, 'spool'),
       ...{ peers: {} as never, backups: () => [], log },
+      readControl: () => Promise.resolve(control),
     });
     await archive.listen();
     archive.use(DATABASE);
@@ -68,6 +76,7 @@ describe('the archive of a standby that was promoted by hand', () => {
     root = mkdtempSync(join(tmpdir(), 'pgswarm-promotion-'));
     mkdirSync(wal('archive_status'), { recursive: true });
     writeFileSync(join(root, 'pgdata/standby.signal'), '');
+    control = STANDBY;
     supervisor = new WorkerSupervisor(log);
     await startManager();
     await archive.manualPromotions.expectRole('standby');
@@ -99,11 +108,11 @@ describe('the archive of a standby that was promoted by hand', () => {
   for (const isRestarted of [false, true]) {
     it(`saves only the old timeline of the stopped server${isRestarted ? ' after a restart' : ''}`, async () => {
       promote();
-      await archive.manualPromotions.detectAfterStop();
       if (isRestarted) {
         archive.close();
         await startManager();
       }
+      await archive.manualPromotions.inspectStopped(control);
       await archive.finish();
       for (const name of [OLD, NEW]) await archive.put(parseWalFileName(name)!, wal(name));
       await archive.putUnfinished({ timeline: 2, lsn: '0/300040' });
@@ -127,16 +136,31 @@ describe('the archive of a standby that was promoted by hand', () => {
     });
   }
 
-  it('suspects no promotion if the data directory of a running standby is emptied', async () => {
-    rmSync(join(root, 'pgdata/standby.signal'));
-    rmSync(wal(''), { recursive: true });
-    await archive.manualPromotions.detectAfterStop();
-    expect(readdirSync(join(root, 'pgdata'))).to.deep.equal([]);
-  });
-
-  it('suspects no promotion if the data directory of a stopped standby is replaced', async () => {
-    await archive.manualPromotions.detectAfterStop();
+  it('suspects no promotion if an earlier release has made it the primary', async () => {
+    await recordPrimaryTerm(root, 2);
     promote();
     expect(await submit()).to.deep.equal(['0', '0', '0']);
   });
+
+  const STATES = ['in archive recovery', 'shut down in recovery', 'in production', 'shut down'];
+  for (const clusterState of STATES) {
+    for (const hasSignal of [true, false]) {
+      for (const wasSeen of [true, false]) {
+        // Only a former primary that has not begun its recovery has this state and the signal file.
+        const hasRun = !clusterState.includes('recovery') && (wasSeen || !hasSignal);
+        it(`${hasRun ? 'finds a' : 'suspects no'} run on the same timeline: ${JSON.stringify({ clusterState, hasSignal, wasSeen })}`, async () => {
+          const guard = archive.manualPromotions;
+          if (wasSeen) await guard.inspectStopped(STANDBY);
+          if (!hasSignal) rmSync(join(root, 'pgdata/standby.signal'));
+          const found = await guard.inspectStopped({
+            ...STANDBY,
+            clusterState,
+            endLsn: '0/200090',
+          });
+          const start = wasSeen ? { fromLsn: STANDBY.endLsn } : {};
+          expect(found).to.deep.equal(hasRun ? { timeline: 1, ...start } : null);
+        });
+      }
+    }
+  }
 });

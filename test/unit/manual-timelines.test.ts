@@ -51,14 +51,18 @@ describe('a stopped standby that was promoted by hand', () => {
     it(`is rejected if the cluster ${name}`, () => {
       const { eligible, rejected } = evaluateFailoverCandidates(forcing(changes));
       expect(eligible).to.deep.equal([]);
-      expect(rejected[0]?.because).to.include('promoted by hand to timeline 2');
+      expect(rejected[0]?.because).to.include(
+        'promoted by hand, and wrote its own WAL on timeline 2',
+      );
     });
   }
 
-  it('is accepted once all other servers have been removed from the cluster file', () => {
+  it('is accepted once all other servers and the store have been removed from the cluster file', () => {
     const view = forcing({ timeline: 2 });
     const servers = view.servers.map((each) => ({ ...each, isRemoved: each.name !== 'pg2' }));
     expect(eligibleIn({ ...view, servers })).to.deep.equal(['pg2']);
+    const spec = { ...view.spec, archive: { ...view.spec.archive, remote: {} as never } };
+    expect(eligibleIn({ ...view, servers, spec })).to.deep.equal([]);
   });
 
   it('has its timeline ID skipped by the promotion of another server', () => {

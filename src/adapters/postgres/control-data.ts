@@ -1,5 +1,7 @@
 /** Reads the control data of a stopped server's data directory. */
+import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { fallbackIfNotFound } from '../files/missing';
 import { OperatingError } from '../../core/errors';
 import { HOT_STANDBY_LIMIT_NAMES, type HotStandbyLimits } from '../../core/postgres/limits';
 import { normalizeLsn } from '../../core/postgres/lsn';
@@ -83,6 +85,12 @@ export async function readControlDataWithEndLsn(
     positionAt(control, fields.minRecoveryLsn),
   );
   return { ...control, endLsn: lsn };
+}
+
+/** Returns a value that changes whenever PostgreSQL writes the control file, or null if there is no such file. */
+export async function readControlFileVersion(dataDirectory: string): Promise<bigint | null> {
+  const path = join(dataDirectory, 'global/pg_control');
+  return (await stat(path, { bigint: true }).catch(fallbackIfNotFound(null)))?.mtimeNs ?? null;
 }
 
 export async function readControlFields(

@@ -15,15 +15,17 @@ export const listManualTimelines = ({ servers }: ClusterView): readonly number[]
 
 /**
  * Explains why a server must rejoin before it is promoted, or returns null. `lastUsed` is the highest ID
- * that the cluster may have used. The last declared server is accepted, because it can never rejoin.
+ * that the cluster may have used. The last declared server can never rejoin, so it is accepted
+ * unless it would spoil an off-site copy.
  */
 export function checkManualTimeline(
   { name, report }: ServerView,
-  { servers }: ClusterView,
+  { servers, spec }: ClusterView,
   lastUsed: number,
 ): string | null {
   const timeline = manualTimelineOf(report);
   if (timeline === undefined || timeline > lastUsed) return null;
-  if (servers.every((each) => each.name === name || each.isRemoved)) return null;
-  return `the server was promoted by hand to timeline ${timeline}, and the cluster may have used that ID too. Its promotion could make the archives unrestorable, so it must rejoin first. If no other server returns, see docs/manual/data-loss.md`;
+  const isAlone = servers.every((each) => each.name === name || each.isRemoved);
+  if (isAlone && spec.archive.remote === undefined) return null;
+  return `the server was promoted by hand, and wrote its own WAL on timeline ${timeline}, which the cluster may have used too. Its promotion could lose commits and make the archives unrestorable, so it must rejoin first. If no other server returns, see docs/manual/data-loss.md`;
 }

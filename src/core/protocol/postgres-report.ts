@@ -136,7 +136,7 @@ export type PostgresReport =
       readonly control: ControlData | null;
       /** Whether `standby.signal` exists, so that PostgreSQL would start as a standby. */
       readonly standbySignal: boolean;
-      /** The timeline that this server began when it was promoted by hand, until it has rejoined. */
+      /** The timeline on which this standby has run as a primary without pgswarm, until it has rejoined. */
       readonly manualTimeline?: number;
     }
   /**

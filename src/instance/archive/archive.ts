@@ -54,7 +54,7 @@ import { OpenSegmentArchiver, type TimestampedWalPosition } from './open-segment
 import { type WalRetentionPort, type LocalWalInventory } from '../retention/retention';
 import { discardWal } from '../retention/discard-wal';
 import { TimelineHistoryCache } from './histories';
-import { ManualPromotionGuard } from './manual-promotion';
+import { ManualPromotionGuard, type ManualPromotionGuardOptions } from './manual-promotion';
 import { setMarkerFile } from './marker-files';
 import { GrowthRateEstimator } from '../volume/growth-rate';
 import { type ArchiveMetricsRecorder } from '../instance-metrics';
@@ -97,7 +97,7 @@ import { ScrubPosition } from './scrub-position';
 import { findBlockingDamage, mayBeUnfinished } from '../../core/archive/damaged-wal';
 import { type Permitted } from '../../core/retention/permit';
 
-export interface ArchiveOptions {
+export interface ArchiveOptions extends Pick<ManualPromotionGuardOptions, 'readControl'> {
   /** Mount point of the archive volume. */
   readonly volume: string;
   readonly socket: string;
@@ -199,7 +199,7 @@ export class Archive implements WalRetentionPort {
     const { socket, spoolDirectory, log } = options;
     const peers = new PeerArchives(options.peers, log);
     const histories = new TimelineHistoryCache({ socket, spoolDirectory, peers, log });
-    this.manualPromotions = new ManualPromotionGuard(options.walDirectory);
+    this.manualPromotions = new ManualPromotionGuard(options);
     this.#peers = peers;
     this.#histories = histories;
     this.#repair = new ArchiveRepairer({ spoolDirectory, peers, histories, log });

@@ -92,7 +92,7 @@ const ACKNOWLEDGED_FILES_MAX = 2 * AHEAD_MAX;
 
 class ManualTimelineError extends Error {
   override readonly message =
-    'this standby was not promoted by pgswarm, so its new timeline is not archived';
+    'this standby was not promoted by pgswarm, so its own WAL is not archived';
 }
 
 export class Archiver {

@@ -1,70 +1,138 @@
 /**
- * Keeps the timeline of a standby that was promoted by hand out of the archive. The operator may never
- * learn of that timeline, and can then give its ID to another one. An archive with files from both cannot
- * be restored, and the wrong history is inherited by the server's next promotion.
+ * Detects a standby that has run as a primary without pgswarm, because it was promoted by hand or started
+ * without `standby.signal`. Its WAL has names that the cluster uses too, or may use later. An archive with
+ * files from both cannot be restored, and its LSN says nothing about the commits that it has.
  */
 import { dirname } from 'node:path';
-import { pathExists } from '../../adapters/files/missing';
 import { KeyedQueue } from '../../adapters/keyed-queue';
-import { removeFileDurably, writeFileDurably } from '../../adapters/postgres/durable-files';
-import { hasStandbySignal } from '../postgres/data-directory';
+import { type Log } from '../../adapters/log';
+import { removeFileDurably } from '../../adapters/postgres/durable-files';
+import { errorMessage } from '../../core/errors';
+import { type ControlData } from '../../core/protocol';
+import { hasBackupLabel, hasStandbySignal } from '../postgres/data-directory';
+import {
+  manualPromotionMarkerPath,
+  readManualPromotion,
+  recordManualPromotion,
+  type ManualPromotion,
+} from './manual-timeline';
 import { findNewestWalTimeline } from './remaining-wal';
-import { manualPromotionMarkerPath } from './manual-timeline';
+import {
+  readStandbyRecord,
+  removeStandbyRecord,
+  writeStandbyRecord,
+  type StandbyRecord,
+} from './standby-record';
+
+export interface ManualPromotionGuardOptions {
+  readonly walDirectory: string;
+  /** Reads the control data of a running or stopped server. Only a standby needs it. */
+  readonly readControl?: () => Promise<ControlData>;
+  readonly log: Pick<Log, 'warn'>;
+}
+
+const isInRecovery = ({ clusterState }: ControlData): boolean =>
+  clusterState === 'in archive recovery' || clusterState === 'shut down in recovery';
 
 export class ManualPromotionGuard {
   /** An assigned primary owns its timeline, regardless of who promoted it. */
   isAssignedPrimary = false;
-  readonly #walDirectory: string;
+  readonly #options: ManualPromotionGuardOptions;
+  readonly #directory: string;
   readonly #updates = new KeyedQueue();
-  /** Whether PostgreSQL was started as a standby, and pgswarm has neither promoted nor stopped it. */
-  #isStandbyExpected = false;
 
-  constructor(walDirectory: string) {
-    this.#walDirectory = walDirectory;
+  constructor(options: ManualPromotionGuardOptions) {
+    this.#options = options;
+    this.#directory = dirname(options.walDirectory);
   }
 
-  /** Call this before pgswarm starts or promotes PostgreSQL, and thus accepts its timeline. */
+  /** Call this before pgswarm starts or promotes PostgreSQL, and thus accepts its WAL. */
   async expectRole(role: 'primary' | 'standby'): Promise<void> {
-    await this.#serialize(async (marker) => {
-      this.#isStandbyExpected = role === 'standby';
-      await removeFileDurably(marker);
-    });
+    await this.#serialize(async () => await this.#accept(role));
   }
 
   /**
-   * Records a manual promotion, and returns whether there was one. PostgreSQL creates the first segment of
-   * the new timeline, then removes `standby.signal`, and only then marks files for archiving (xlog.c,
-   * `StartupXLOG`). Call this only while it runs, because pgswarm also removes that file from stopped servers.
+   * Returns whether the server has run as a primary, and records that. `standby.signal` is always gone
+   * before PostgreSQL marks WAL of its own for archiving (xlog.c, `StartupXLOG`).
    */
   async detect(): Promise<boolean> {
-    return await this.#serialize(async (marker) => {
-      if (!this.#isStandbyExpected || (await hasStandbySignal(dirname(this.#walDirectory)))) {
-        return false;
-      }
+    return await this.#serialize(async () => {
+      const { readControl } = this.#options;
+      if (readControl === undefined || (await hasStandbySignal(this.#directory))) return false;
+      const record = await readStandbyRecord(this.#directory);
+      if (record === null) return false;
       if (this.isAssignedPrimary) {
-        this.#isStandbyExpected = false;
-        await removeFileDurably(marker);
+        await this.#accept('primary');
         return false;
       }
-      if (await pathExists(marker)) return true;
-      // `standby.signal` is also missing from a data directory that has been emptied.
-      const timeline = await findNewestWalTimeline(this.#walDirectory);
-      if (timeline > 1) await writeFileDurably(marker, `${timeline}\n`);
-      return timeline > 1;
+      return (await this.#find(record, readControl, false)) !== null;
     });
   }
 
-  /** Call this after PostgreSQL has exited, before the data directory is changed. */
-  async detectAfterStop(): Promise<void> {
-    try {
-      await this.detect();
-    } finally {
-      this.#isStandbyExpected = false;
+  /** Like `detect`, for a stopped server. Also notes how far an intact standby has come. */
+  async inspectStopped(control: ControlData): Promise<ManualPromotion | null> {
+    return await this.#serialize(async () => {
+      const record = await readStandbyRecord(this.#directory);
+      // Until a backup has been recovered, its control data is that of the source.
+      if (record === null || (await hasBackupLabel(this.#directory))) return null;
+      const hasSignal = await hasStandbySignal(this.#directory);
+      const found = await this.#find(record, () => Promise.resolve(control), hasSignal);
+      if (found === null && isInRecovery(control)) await this.#notePosition(record, control);
+      return found;
+    });
+  }
+
+  async #find(
+    { position }: StandbyRecord,
+    readControl: () => Promise<ControlData>,
+    hasSignal: boolean,
+  ): Promise<ManualPromotion | null> {
+    const { walDirectory, log } = this.#options;
+    const known = await readManualPromotion(walDirectory);
+    if (known !== null) return known;
+    const control = await readControl();
+    const timeline = await findNewestWalTimeline(walDirectory);
+    // A promotion creates its first segment before it changes the control file. A former primary has
+    // `standby.signal` before its first recovery, but no position yet.
+    const hasRun = isInRecovery(control)
+      ? !hasSignal && timeline > control.timeline
+      : !hasSignal || position !== null;
+    if (!hasRun) return null;
+    const found = { timeline, ...(position?.timeline === timeline && { fromLsn: position.lsn }) };
+    await recordManualPromotion(walDirectory, found);
+    log.warn('This standby has run as a primary without pgswarm; its WAL is not archived', found);
+    return found;
+  }
+
+  /** A full or read-only volume must not prevent the inspection. */
+  async #notePosition(
+    { position }: StandbyRecord,
+    { timeline, endLsn: lsn }: ControlData,
+  ): Promise<void> {
+    if (position?.timeline === timeline && position.lsn === lsn) return;
+    await writeStandbyRecord(this.#directory, { position: { timeline, lsn } }).catch(
+      (error: unknown) => {
+        this.#options.log.warn("Could not record the standby's position", {
+          error: errorMessage(error),
+        });
+      },
+    );
+  }
+
+  async #accept(role: 'primary' | 'standby'): Promise<void> {
+    // The marker must not outlive the record, because nothing would report it.
+    await removeFileDurably(manualPromotionMarkerPath(this.#options.walDirectory));
+    if (role === 'primary') await removeStandbyRecord(this.#directory);
+    // A clone has inherited the record of its source.
+    else if (
+      (await hasBackupLabel(this.#directory)) ||
+      (await readStandbyRecord(this.#directory)) === null
+    ) {
+      await writeStandbyRecord(this.#directory, { position: null });
     }
   }
 
-  async #serialize<T>(update: (marker: string) => Promise<T>): Promise<T> {
-    const marker = manualPromotionMarkerPath(this.#walDirectory);
-    return await this.#updates.run(marker, async () => await update(marker));
+  async #serialize<T>(update: () => Promise<T>): Promise<T> {
+    return await this.#updates.run(this.#directory, update);
   }
 }

@@ -1,16 +1,38 @@
-/** The marker of a manual promotion. It is in the data directory, so a rewind or reclone removes it. */
+/**
+ * The marker of a standby that has run as a primary without pgswarm. It is in the data directory, so a
+ * rewind or reclone removes it.
+ */
 import { join } from 'node:path';
-import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
+import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
+import { type Lsn } from '../../core/postgres/lsn';
+
+export interface ManualPromotion {
+  readonly timeline: number;
+  /** Where the server left the cluster's WAL, if it did so without starting a new timeline. */
+  readonly fromLsn?: Lsn;
+}
 
 export const manualPromotionMarkerPath = (walDirectory: string): string =>
   join(walDirectory, '..', 'pgswarm-manual-promotion');
 
-/** Returns the timeline that a manual promotion began in this directory, or null if there was none. */
-export async function readManualTimeline(walDirectory: string): Promise<number | null> {
+export async function readManualPromotion(walDirectory: string): Promise<ManualPromotion | null> {
   const text = await readTextFileIfExists(manualPromotionMarkerPath(walDirectory));
-  return text === null ? null : Number(text);
+  if (text === null) return null;
+  const [timeline, fromLsn] = text.trim().split(' ');
+  return { timeline: Number(timeline), ...(fromLsn === undefined ? {} : { fromLsn }) };
 }
 
-/** Whether a timeline is known only to this data directory, and must therefore not be archived. */
+export async function recordManualPromotion(
+  walDirectory: string,
+  { timeline, fromLsn }: ManualPromotion,
+): Promise<void> {
+  const text = fromLsn === undefined ? `${timeline}\n` : `${timeline} ${fromLsn}\n`;
+  await writeFileDurably(manualPromotionMarkerPath(walDirectory), text);
+}
+
+export const readManualTimeline = async (walDirectory: string): Promise<number | null> =>
+  (await readManualPromotion(walDirectory))?.timeline ?? null;
+
+/** Whether a timeline may have WAL that only this data directory knows, and must not be archived from it. */
 export const isManualTimeline = async (walDirectory: string, timeline: number): Promise<boolean> =>
   timeline >= ((await readManualTimeline(walDirectory)) ?? Infinity);

@@ -23,6 +23,7 @@ import { mayHaveWrongVisibilityMaps } from '../../core/backup/incremental-defect
 import { parseTarArchivePath } from '../../core/backup/tar-archives';
 import { verifyFileChecksum } from './checksums';
 import { compareWithManifest } from './verify-contents';
+import { STANDBY_RECORD_FILE } from '../archive/standby-record';
 
 export interface UnpackBackupOptions {
   /** The directory that contains the PostgreSQL binaries. If empty, they are looked up in PATH. */
@@ -50,7 +51,7 @@ export const EXTRACTED_LINK = 'extracted';
  * Signal files to remove after unpacking. A backup of a standby contains `standby.signal`, but the
  * caller must choose the recovery mode.
  */
-const SIGNALS = ['standby.signal', 'recovery.signal'];
+const SIGNALS = ['standby.signal', 'recovery.signal', STANDBY_RECORD_FILE];
 
 /**
  * Creates the data directory `destination`, which must not exist. It is built as

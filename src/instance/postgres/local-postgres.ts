@@ -5,7 +5,10 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { readControlDataWithEndLsn } from '../../adapters/postgres/control-data';
+import {
+  readControlDataWithEndLsn,
+  readControlFileVersion,
+} from '../../adapters/postgres/control-data';
 import { explainPostgresFailure, explainQueryFailure } from '../../adapters/postgres/failures';
 import { readLastCheckpoint } from '../../adapters/postgres/last-checkpoint';
 import {
@@ -33,7 +36,6 @@ import { type Lsn } from '../../core/postgres/lsn';
 import { hasReached, type Position, positionAt } from '../../core/postgres/position';
 import { type ControlData, type PostgresReport, type ServerProblem } from '../../core/protocol';
 import { type ForkPoint } from '../../core/replication/timelines';
-import { readManualTimeline } from '../archive/manual-timeline';
 import { type CheckpointMonitor } from './checkpoint-progress';
 import {
   hasPostgresData,
@@ -94,8 +96,8 @@ export interface LocalPostgresOptions {
   readonly onInterruption?: (reason: 'Crashed' | 'SessionsEnded', message: string) => void;
   /** Called before a primary starts, and when it begins to recover from a backend's crash. */
   readonly holdSubscriptions?: () => Promise<void>;
-  /** Called when PostgreSQL has exited, before the data directory is inspected. */
-  readonly afterExit?: () => Promise<void>;
+  /** Returns the timeline on which a stopped standby has run as a primary without pgswarm, if it has. */
+  readonly findManualTimeline?: (control: ControlData) => Promise<number | undefined>;
   /** Whether the data disk has hung for so long that a clean shutdown cannot be expected. */
   readonly isDiskHung?: () => boolean;
   /** Called while a checkpoint is awaited, with whether the checkpointer is making progress. */
@@ -151,6 +153,7 @@ export class LocalPostgres {
    */
   #lastWritten: StoppedReport | null = null;
   #isUnreadable = false;
+  #inspectedVersion: bigint | null = null;
   #isStopRequested = false;
   #mayWrite = false;
   #isClientAccessDisabled = false;
@@ -298,12 +301,22 @@ export class LocalPostgres {
     this.#observer.intervalMs = value;
   }
 
+  /** Repeats the inspection if something else has run in the data directory since, and stops that first. */
+  async inspectIfChanged(): Promise<void> {
+    const { directory } = this.#options;
+    if (this.#postmaster !== null) return;
+    if ((await readControlFileVersion(directory)) === this.#inspectedVersion) return;
+    await killLeftoverProcesses(directory);
+    await this.inspect();
+  }
+
   /** Reads the control data of a stopped server. */
   async inspect(): Promise<void> {
     const { directory, binDirectory } = this.#options;
     this.#stopped = null;
     this.#isUnreadable = false;
     try {
+      this.#inspectedVersion = await readControlFileVersion(directory);
       const standbySignal = await hasStandbySignal(directory);
       this.#hasRun = !(await hasBackupLabel(directory));
       const read =
@@ -311,12 +324,12 @@ export class LocalPostgres {
       const control = (await hasPostgresData(directory))
         ? await read(directory, binDirectory)
         : null;
-      const manualTimeline = await readManualTimeline(join(directory, 'pg_wal'));
-      // Deleting `standby.signal` from a running standby leaves the marker too, but promotes nothing.
-      const wasPromoted =
-        manualTimeline !== null && control?.clusterState !== 'shut down in recovery';
-      const manual = wasPromoted ? { manualTimeline } : {};
-      this.#stopped = { state: 'stopped', control, standbySignal, ...manual };
+      const manualTimeline =
+        control === null ? undefined : await this.#options.findManualTimeline?.(control);
+      // Putting `standby.signal` back does not make such a server a standby again.
+      const role =
+        manualTimeline === undefined ? { standbySignal } : { standbySignal: false, manualTimeline };
+      this.#stopped = { state: 'stopped', control, ...role };
     } catch (error) {
       this.#isUnreadable = true;
       throw explainPostgresFailure(error, CONTROL_DATA_ERROR_CONTEXT);
@@ -630,7 +643,6 @@ export class LocalPostgres {
       this.#crashes = 0;
       this.#reportEndedSessions();
     } else if (!this.lacksDirectory) this.#recordCrash(exit);
-    await this.#options.afterExit?.();
     try {
       await this.inspect();
     } catch (error) {

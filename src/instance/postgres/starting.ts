@@ -94,6 +94,12 @@ export async function startStandby(
   signal: AbortSignal,
 ): Promise<void> {
   const { environment, postgres, state } = context;
+  // A user may have started the server while it was fenced. It must then be compared with its upstream.
+  await postgres.inspectIfChanged();
+  if (postgres.report.state === 'stopped' && postgres.report.manualTimeline !== undefined) {
+    state.set({ rejoin: null });
+    return;
+  }
   const historyFetched =
     isAligned === true && upstream !== null ? fetchTimelineHistory(context, upstream) : undefined;
   if (upstream !== null) await configureUpstream(context, upstream);

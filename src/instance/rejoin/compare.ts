@@ -24,6 +24,7 @@ import { type Lsn } from '../../core/postgres/lsn';
 import { hasReached, positionAt } from '../../core/postgres/position';
 import { type ControlData } from '../../core/protocol';
 import { type Upstream } from '../../core/replication/types';
+import { readManualPromotion, type ManualPromotion } from '../archive/manual-timeline';
 import { isWalEmptied } from '../archive/remaining-wal';
 import { type InstanceAction } from '../next-action/action';
 import { type ActionDependencies } from '../action-context';
@@ -112,7 +113,11 @@ export async function findAndRecordWalMismatch(
   // Before 0.5.0, two servers that were promoted at the same LSN could choose the same timeline ID.
   const fork = findForkPoint(lineage, upstreamContext.timelineInfo);
   const isOwnTimelineShared = lineage.history.length > 0 && fork === 'endless';
-  const manualLsn = findSharedManualStart(lineage, fork, postgres.report.manualTimeline);
+  const manualLsn = findSharedManualStart(
+    { control, ...lineage },
+    fork,
+    await readManualPromotion(lineage.walDirectory),
+  );
   if (!postgres.report.standbySignal && !isOwnTimelineShared && manualLsn === null) return null;
   if (await hasBackupLabel(dataDirectory(dataVolume))) return null;
   try {
@@ -130,16 +135,19 @@ export async function findAndRecordWalMismatch(
 }
 
 /**
- * Returns the start of a manual promotion's timeline if the upstream's history seems to include it. The
- * upstream has then used the same ID at the same LSN, and has none of that WAL.
+ * Returns the start of the WAL that followed a manual promotion, if the upstream's history seems to include
+ * that WAL. The upstream has then used the same timeline ID for other WAL.
  */
 function findSharedManualStart(
-  { timeline, history }: TimelineHistory,
+  { timeline, history, control }: LocalWalState,
   fork: ReturnType<typeof findForkPoint>,
-  manualTimeline: number | undefined,
+  manual: ManualPromotion | null,
 ): Lsn | null {
-  if (timeline !== manualTimeline || fork === 'unrelated') return null;
-  return fork === 'endless' || fork.timeline === timeline ? (history.at(-1)?.endLsn ?? null) : null;
+  if (manual === null || fork === 'unrelated') return null;
+  // The promotion was cut short, and pg_rewind would see nothing to undo.
+  if (timeline < manual.timeline) return control.endLsn;
+  if (fork !== 'endless' && fork.timeline !== timeline) return null;
+  return manual.fromLsn ?? history.at(-1)?.endLsn ?? control.checkpointLsn;
 }
 
 /** Reads a stopped server's timeline history and a lower bound for its final LSN. */

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { positionAt } from '../../core/postgres/position';
 import { type ForkPoint, type TimelineHistory } from '../../core/replication/timelines';
 import { type ActionDependencies } from '../action-context';
+import { readManualPromotion } from '../archive/manual-timeline';
 import { refillEmptiedWal } from '../archive/remaining-wal';
 import { readLocalWalState, createWalDumpSource } from './compare';
 import { saveDivergedWal } from './diverged-wal';
@@ -54,14 +55,19 @@ export async function preserveDivergedWal(
   else state.set({ divergence });
 }
 
-/** Saves the commits of a former primary whose successor has chosen the same timeline ID. */
+/** Saves the commits of a former primary whose timeline ID the upstream uses too. */
 export async function preserveOwnTimeline(
   context: ActionDependencies<'archive' | 'environment' | 'log' | 'postgres' | 'state'>,
   signal: AbortSignal,
 ): Promise<void> {
   const { report } = context.postgres;
   if (report.state !== 'stopped' || report.standbySignal || report.control === null) return;
-  const start = (await readLocalWalState(context)).history.at(-1);
+  const { timeline, history, walDirectory } = await readLocalWalState(context);
+  const { timeline: written = timeline, fromLsn: endLsn } =
+    (await readManualPromotion(walDirectory)) ?? {};
+  // A promotion that has not reached the control file has accepted no commits.
+  if (written > timeline) return;
+  const start = endLsn === undefined ? history.at(-1) : { timeline, endLsn };
   if (start !== undefined) await preserveDivergedWal(context, start, signal);
 }
 

@@ -1,5 +1,6 @@
 /** Wires up the WAL archive, backups, off-site copies and restores. */
 import { join } from 'node:path';
+import { readControlDataWithEndLsn } from '../../adapters/postgres/control-data';
 import { openOffSiteRepository } from '../../adapters/remote/off-site-repository';
 import { selectVerifiedBackups } from '../../core/archive/backups';
 import { getReportedWalEndPosition } from '../../core/archive/archive-lag';
@@ -45,6 +46,8 @@ export async function openArchives({
     socket: machine.wal.socket,
     walDirectory: join(dataDirectory(dataVolume), 'pg_wal'),
     spoolDirectory: spoolDirectoryPath(dataVolume),
+    readControl: async () =>
+      await readControlDataWithEndLsn(dataDirectory(dataVolume), binDirectory),
     peers,
     backups: () => selectVerifiedBackups(backups.listed),
     meter: metrics,

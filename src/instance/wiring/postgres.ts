@@ -5,7 +5,6 @@ import {
   createStalenessTracker,
   createProxyReporter,
 } from '../endpoint-report';
-import { errorMessage } from '../../core/errors';
 import { DatabaseInspector } from '../postgres/database-inspector';
 import { startWatchdog, type Watchdog } from '../lease/watchdog';
 import { LocalPostgres } from '../postgres/local-postgres';
@@ -102,11 +101,8 @@ function createPostgres(
     log,
     onInterruption: (reason, message) => state.interrupted(reason, message),
     holdSubscriptions: async () => await holdSubscriptions(state, machine),
-    afterExit: async () => {
-      await archive.manualPromotions.detectAfterStop().catch((error: unknown) => {
-        log.error('Could not check for a manual promotion', { error: errorMessage(error) });
-      });
-    },
+    findManualTimeline: async (control) =>
+      (await archive.manualPromotions.inspectStopped(control))?.timeline,
     isDiskHung: () => isDiskHung(diskHealth.report().dataDisk),
     onCheckpointProgress: (isCheckpointing) => state.set({ isCheckpointing }),
     withClientsPaused: async (stop) => {

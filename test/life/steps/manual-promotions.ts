@@ -193,3 +193,41 @@ export async function forceUnseen(life: Life, random: Random): Promise<void> {
   // A restore in place reads the primary's archive.
   if (life.primary !== other) await switchTo(life, other);
 }
+
+/**
+ * A fenced standby runs without `standby.signal`, and thus writes WAL of its own on the cluster's timeline.
+ * The file may be put back, and the container may be replaced before the server is unfenced.
+ */
+export async function startByHand(life: Life, random: Random): Promise<void> {
+  const { place } = life;
+  const server = random.pick(life.standbys);
+  const [isPutBack, isReplaced] = [random.chance(0.5), random.chance(0.5)];
+  await life.until('the standby to stream', (status) => isStreaming(status, server));
+  const [settings] = await place.probes.query(
+    server,
+    'app',
+    "select current_setting('data_directory') as directory, setting as programs from pg_config where name = 'BINDIR'",
+  );
+  await place.sessions.close();
+  const sinceMs = performance.now();
+  await life.type('fence', CLUSTER, server, '--yes');
+  await life.until('the standby to stop', () =>
+    place
+      .reportsSince(sinceMs)
+      .some((each) => each.server === server && each.postgres.state === 'stopped'),
+  );
+  life.say(`starting ${server} as a primary: ${JSON.stringify({ isPutBack, isReplaced })}`);
+  const script = [
+    'rm "$0/standby.signal"',
+    '"$1/pg_ctl" -D "$0" -l /dev/shm/by-hand.log -w start',
+    '"$1/pg_ctl" -D "$0" -m fast stop',
+    ...(isPutBack ? ['touch "$0/standby.signal"'] : []),
+  ].join(' && ');
+  await place.swarm
+    .container(server)
+    .run('sh', '-c', script, String(settings!['directory']), String(settings!['programs']));
+  if (isReplaced) (await place.swarm.takeDown(server))();
+  await mark(life);
+  await life.type('unfence', CLUSTER, server);
+  await life.until('the standby to return', (status) => isStreaming(status, server));
+}
