@@ -136,3 +136,25 @@ describe('the rewind of a standby that was promoted by hand', function () {
     });
   }
 });
+
+describe('the forced promotion of a stopped standby that was promoted by hand', function () {
+  this.timeout(300_000);
+
+  it('starts a new timeline with its commits', async function () {
+    const binDirectory = findBinDirectory();
+    if (binDirectory === null || runAs() === null) this.skip();
+    const servers = await LocalCluster.create(binDirectory, NAMES, settingsWith({}));
+    try {
+      await servers.leader.stopFor('pg2', 'pg1');
+      await servers.at('pg2').sql(PROMOTE_AND_COMMIT);
+      await servers.stop('pg2');
+      await servers.promote('pg2', { forkAbove: 2 });
+      expect(servers.leader.last('pg2')?.postgres).to.include({ timeline: 3 });
+      await servers.follow('pg3');
+      await servers.expectSameRows('pg3');
+      expect(await servers.at('pg3').sql('select count(*) from numbers')).to.equal('500');
+    } finally {
+      await servers.end();
+    }
+  });
+});

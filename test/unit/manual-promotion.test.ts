@@ -142,12 +142,28 @@ describe('the archive of a standby that was promoted by hand', () => {
     expect(await submit()).to.deep.equal(['0', '0', '0']);
   });
 
-  const STATES = ['in archive recovery', 'shut down in recovery', 'in production', 'shut down'];
+  it('watches a standby again after its promotion by pgswarm has failed', async () => {
+    const guard = archive.manualPromotions;
+    await guard.expectRole('primary');
+    await guard.inspectStopped(STANDBY);
+    const found = await guard.inspectStopped({ ...STANDBY, clusterState: 'shut down' });
+    expect(found).to.deep.equal({ timeline: 1, fromLsn: STANDBY.endLsn });
+  });
+
+  const STATES = [
+    'in archive recovery',
+    'shut down in recovery',
+    'in crash recovery',
+    'in production',
+    'shut down',
+  ];
   for (const clusterState of STATES) {
     for (const hasSignal of [true, false]) {
       for (const wasSeen of [true, false]) {
-        // Only a former primary that has not begun its recovery has this state and the signal file.
-        const hasRun = !clusterState.includes('recovery') && (wasSeen || !hasSignal);
+        // A former primary has the signal file before and during its first recovery.
+        const hasRun = hasSignal
+          ? wasSeen && !clusterState.includes('recovery')
+          : !['in archive recovery', 'shut down in recovery'].includes(clusterState);
         it(`${hasRun ? 'finds a' : 'suspects no'} run on the same timeline: ${JSON.stringify({ clusterState, hasSignal, wasSeen })}`, async () => {
           const guard = archive.manualPromotions;
           if (wasSeen) await guard.inspectStopped(STANDBY);

@@ -72,12 +72,15 @@ export class ManualPromotionGuard {
   /** Like `detect`, for a stopped server. Also notes how far an intact standby has come. */
   async inspectStopped(control: ControlData): Promise<ManualPromotion | null> {
     return await this.#serialize(async () => {
-      const record = await readStandbyRecord(this.#directory);
       // Until a backup has been recovered, its control data is that of the source.
-      if (record === null || (await hasBackupLabel(this.#directory))) return null;
+      if (await hasBackupLabel(this.#directory)) return null;
+      const record = await readStandbyRecord(this.#directory);
       const hasSignal = await hasStandbySignal(this.#directory);
-      const found = await this.#find(record, () => Promise.resolve(control), hasSignal);
-      if (found === null && isInRecovery(control)) await this.#notePosition(record, control);
+      const found = record && (await this.#find(record, () => Promise.resolve(control), hasSignal));
+      // The record is missing after a failed promotion, or if an earlier release has run the standby.
+      if (found === null && hasSignal && isInRecovery(control)) {
+        await this.#notePosition(record?.position ?? null, control);
+      }
       return found;
     });
   }
@@ -93,10 +96,10 @@ export class ManualPromotionGuard {
     const control = await readControl();
     const timeline = await findNewestWalTimeline(walDirectory);
     // A promotion creates its first segment before it changes the control file. A former primary has
-    // `standby.signal` before its first recovery, but no position yet.
+    // `standby.signal` before its first recovery, but no position yet, and repeats an interrupted crash recovery.
     const hasRun = isInRecovery(control)
       ? !hasSignal && timeline > control.timeline
-      : !hasSignal || position !== null;
+      : !hasSignal || (position !== null && control.clusterState !== 'in crash recovery');
     if (!hasRun) return null;
     const found = { timeline, ...(position?.timeline === timeline && { fromLsn: position.lsn }) };
     await recordManualPromotion(walDirectory, found);
@@ -106,7 +109,7 @@ export class ManualPromotionGuard {
 
   /** A full or read-only volume must not prevent the inspection. */
   async #notePosition(
-    { position }: StandbyRecord,
+    position: StandbyRecord['position'],
     { timeline, endLsn: lsn }: ControlData,
   ): Promise<void> {
     if (position?.timeline === timeline && position.lsn === lsn) return;

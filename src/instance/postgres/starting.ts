@@ -96,7 +96,10 @@ export async function startStandby(
   const { environment, postgres, state } = context;
   // A user may have started the server while it was fenced. It must then be compared with its upstream.
   await postgres.inspectIfChanged();
-  if (postgres.report.state === 'stopped' && postgres.report.manualTimeline !== undefined) {
+  const isManual =
+    postgres.report.state === 'stopped' && postgres.report.manualTimeline !== undefined;
+  // A forced promotion also begins with this action.
+  if (isManual && state.values.assignment?.task.kind !== 'primary') {
     state.set({ rejoin: null });
     return;
   }
