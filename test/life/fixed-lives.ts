@@ -150,7 +150,7 @@ const HUNTS: readonly FixedLife[] = [
     'started-by-hand',
     'a fenced standby runs without standby.signal',
     '2,17,preferred,none,plain',
-    'full.1 commit.1 start-by-hand.10 commit.2 failover.1 start-by-hand.1 start-by-hand.2 commit.3 latest.1',
+    'full.1 commit.1 start-by-hand.10 commit.2 failover.1 start-by-hand.1 start-by-hand.2 start-by-hand.3 commit.3 latest.1',
   ),
   found(
     'fast-clock',

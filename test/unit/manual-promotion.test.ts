@@ -150,6 +150,19 @@ describe('the archive of a standby that was promoted by hand', () => {
     expect(found).to.deep.equal({ timeline: 1, fromLsn: STANDBY.endLsn });
   });
 
+  it('suspects a standby that has advanced since its clean shutdown, unless pgswarm started it', async () => {
+    const guard = archive.manualPromotions;
+    const stoppedAt = (endLsn: string): Promise<unknown> =>
+      guard.inspectStopped({ ...STANDBY, clusterState: 'shut down in recovery', endLsn });
+    await stoppedAt('0/100090');
+    expect(await stoppedAt('0/100090')).to.equal(null);
+    await guard.expectRole('standby');
+    expect(await stoppedAt('0/200090')).to.equal(null);
+    const suspicion = { timeline: 1, fromLsn: '0/200090', isUnverified: true };
+    expect(await stoppedAt('0/300090')).to.deep.equal(suspicion);
+    expect(await stoppedAt('0/300090')).to.deep.equal(suspicion);
+  });
+
   const STATES = [
     'in archive recovery',
     'shut down in recovery',

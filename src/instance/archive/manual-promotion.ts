@@ -4,10 +4,12 @@
  * files from both cannot be restored, and its LSN says nothing about the commits that it has.
  */
 import { dirname } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { KeyedQueue } from '../../adapters/keyed-queue';
 import { type Log } from '../../adapters/log';
 import { removeFileDurably } from '../../adapters/postgres/durable-files';
 import { errorMessage } from '../../core/errors';
+import { hasReached, positionAt } from '../../core/postgres/position';
 import { type ControlData } from '../../core/protocol';
 import { hasBackupLabel, hasStandbySignal } from '../postgres/data-directory';
 import {
@@ -33,6 +35,33 @@ export interface ManualPromotionGuardOptions {
 
 const isInRecovery = ({ clusterState }: ControlData): boolean =>
   clusterState === 'in archive recovery' || clusterState === 'shut down in recovery';
+
+/** `timeline` is that of the newest WAL segment. */
+function judgeStandby(
+  { position, isStopped }: StandbyRecord,
+  {
+    control,
+    timeline,
+    hasSignal,
+  }: { readonly control: ControlData; readonly timeline: number; readonly hasSignal: boolean },
+): ManualPromotion | null {
+  // A promotion creates its first segment before it changes the control file. A former primary has
+  // `standby.signal` before its first recovery, but no position yet, and repeats an interrupted crash recovery.
+  const wasPrimary = isInRecovery(control)
+    ? !hasSignal && timeline > control.timeline
+    : !hasSignal || (position !== null && control.clusterState !== 'in crash recovery');
+  if (wasPrimary)
+    return { timeline, ...(position?.timeline === timeline && { fromLsn: position.lsn }) };
+  if (!isStopped || position === null) return null;
+  // A later run as a standby erases all other traces from the control file.
+  const isUnmoved = hasReached(position, positionAt(control, control.endLsn), {
+    diverged: false,
+    unknown: false,
+  });
+  return isUnmoved
+    ? null
+    : { timeline: control.timeline, fromLsn: position.lsn, isUnverified: true };
+}
 
 export class ManualPromotionGuard {
   /** An assigned primary owns its timeline, regardless of who promoted it. */
@@ -79,14 +108,14 @@ export class ManualPromotionGuard {
       const found = record && (await this.#find(record, () => Promise.resolve(control), hasSignal));
       // The record is missing after a failed promotion, or if an earlier release has run the standby.
       if (found === null && hasSignal && isInRecovery(control)) {
-        await this.#notePosition(record?.position ?? null, control);
+        await this.#notePosition(record, control);
       }
       return found;
     });
   }
 
   async #find(
-    { position }: StandbyRecord,
+    record: StandbyRecord,
     readControl: () => Promise<ControlData>,
     hasSignal: boolean,
   ): Promise<ManualPromotion | null> {
@@ -95,44 +124,49 @@ export class ManualPromotionGuard {
     if (known !== null) return known;
     const control = await readControl();
     const timeline = await findNewestWalTimeline(walDirectory);
-    // A promotion creates its first segment before it changes the control file. A former primary has
-    // `standby.signal` before its first recovery, but no position yet, and repeats an interrupted crash recovery.
-    const hasRun = isInRecovery(control)
-      ? !hasSignal && timeline > control.timeline
-      : !hasSignal || (position !== null && control.clusterState !== 'in crash recovery');
-    if (!hasRun) return null;
-    const found = { timeline, ...(position?.timeline === timeline && { fromLsn: position.lsn }) };
+    const found = judgeStandby(record, { control, timeline, hasSignal });
+    if (found === null) return null;
     await recordManualPromotion(walDirectory, found);
-    log.warn('This standby has run as a primary without pgswarm; its WAL is not archived', found);
+    log.warn(
+      'This standby has run without pgswarm; its WAL is not archived until it has rejoined',
+      found,
+    );
     return found;
   }
 
   /** A full or read-only volume must not prevent the inspection. */
   async #notePosition(
-    position: StandbyRecord['position'],
-    { timeline, endLsn: lsn }: ControlData,
+    record: StandbyRecord | null,
+    { timeline, endLsn: lsn, clusterState }: ControlData,
   ): Promise<void> {
-    if (position?.timeline === timeline && position.lsn === lsn) return;
-    await writeStandbyRecord(this.#directory, { position: { timeline, lsn } }).catch(
-      (error: unknown) => {
-        this.#options.log.warn("Could not record the standby's position", {
-          error: errorMessage(error),
-        });
-      },
-    );
+    const next = {
+      position: { timeline, lsn },
+      isStopped: clusterState === 'shut down in recovery',
+    };
+    if (isDeepStrictEqual(record, next)) return;
+    await writeStandbyRecord(this.#directory, next).catch((error: unknown) => {
+      this.#options.log.warn("Could not record the standby's position", {
+        error: errorMessage(error),
+      });
+    });
   }
 
   async #accept(role: 'primary' | 'standby'): Promise<void> {
     // The marker must not outlive the record, because nothing would report it.
     await removeFileDurably(manualPromotionMarkerPath(this.#options.walDirectory));
-    if (role === 'primary') await removeStandbyRecord(this.#directory);
-    // A clone has inherited the record of its source.
-    else if (
-      (await hasBackupLabel(this.#directory)) ||
-      (await readStandbyRecord(this.#directory)) === null
-    ) {
-      await writeStandbyRecord(this.#directory, { position: null });
+    if (role === 'primary') {
+      await removeStandbyRecord(this.#directory);
+      return;
     }
+    // A clone has inherited the record of its source.
+    const record = (await hasBackupLabel(this.#directory))
+      ? null
+      : await readStandbyRecord(this.#directory);
+    if (record?.isStopped === false) return;
+    await writeStandbyRecord(this.#directory, {
+      position: record?.position ?? null,
+      isStopped: false,
+    });
   }
 
   async #serialize<T>(update: () => Promise<T>): Promise<T> {

@@ -10,7 +10,11 @@ export interface ManualPromotion {
   readonly timeline: number;
   /** Where the server left the cluster's WAL, if it did so without starting a new timeline. */
   readonly fromLsn?: Lsn;
+  /** Set if the server may only have run as a standby. A comparison with its upstream decides that. */
+  readonly isUnverified?: true;
 }
+
+const UNVERIFIED = 'unverified';
 
 export const manualPromotionMarkerPath = (walDirectory: string): string =>
   join(walDirectory, '..', 'pgswarm-manual-promotion');
@@ -18,16 +22,20 @@ export const manualPromotionMarkerPath = (walDirectory: string): string =>
 export async function readManualPromotion(walDirectory: string): Promise<ManualPromotion | null> {
   const text = await readTextFileIfExists(manualPromotionMarkerPath(walDirectory));
   if (text === null) return null;
-  const [timeline, fromLsn] = text.trim().split(' ');
-  return { timeline: Number(timeline), ...(fromLsn === undefined ? {} : { fromLsn }) };
+  const [timeline, fromLsn, flag] = text.trim().split(' ');
+  return {
+    timeline: Number(timeline),
+    ...(fromLsn === undefined ? {} : { fromLsn }),
+    ...(flag === UNVERIFIED ? { isUnverified: true } : {}),
+  };
 }
 
 export async function recordManualPromotion(
   walDirectory: string,
-  { timeline, fromLsn }: ManualPromotion,
+  { timeline, fromLsn, isUnverified }: ManualPromotion,
 ): Promise<void> {
-  const text = fromLsn === undefined ? `${timeline}\n` : `${timeline} ${fromLsn}\n`;
-  await writeFileDurably(manualPromotionMarkerPath(walDirectory), text);
+  const fields = [timeline, fromLsn ?? [], isUnverified === true ? UNVERIFIED : []].flat();
+  await writeFileDurably(manualPromotionMarkerPath(walDirectory), `${fields.join(' ')}\n`);
 }
 
 export const readManualTimeline = async (walDirectory: string): Promise<number | null> =>

@@ -13,6 +13,8 @@ export const STANDBY_RECORD_FILE = 'pgswarm-standby';
 export interface StandbyRecord {
   /** Where the stopped standby was last seen in recovery, or null if it has not been yet. */
   readonly position: WalPosition | null;
+  /** Whether the standby shut down cleanly at `position`, and pgswarm has not started it since. */
+  readonly isStopped: boolean;
 }
 
 /** Earlier releases leave the record behind when they promote, but they do change this term. */
@@ -24,16 +26,20 @@ async function readLastPrimaryTerm(directory: string): Promise<number> {
 export async function readStandbyRecord(directory: string): Promise<StandbyRecord | null> {
   const text = await readTextFileIfExists(join(directory, STANDBY_RECORD_FILE));
   if (text === null) return null;
-  const [term, timeline, lsn] = text.trim().split(' ');
+  const [term, timeline, lsn, flag] = text.trim().split(' ');
   if (Number(term) !== (await readLastPrimaryTerm(directory))) return null;
-  return { position: lsn === undefined ? null : { timeline: Number(timeline), lsn } };
+  return {
+    position: lsn === undefined ? null : { timeline: Number(timeline), lsn },
+    isStopped: flag === 'stopped',
+  };
 }
 
 export async function writeStandbyRecord(
   directory: string,
-  { position }: StandbyRecord,
+  { position, isStopped }: StandbyRecord,
 ): Promise<void> {
-  const fields = position === null ? [] : [position.timeline, position.lsn];
+  const fields =
+    position === null ? [] : [position.timeline, position.lsn, isStopped ? 'stopped' : 'started'];
   const text = [await readLastPrimaryTerm(directory), ...fields].join(' ');
   await writeFileDurably(join(directory, STANDBY_RECORD_FILE), `${text}\n`);
 }

@@ -77,11 +77,9 @@ export async function compareWalWithUpstream(
   const timelineInfo = isStopped ? before : await queryUpstream();
   const fork = findForkPoint(own, timelineInfo);
   if (fork === 'unrelated') throw noCommonTimelineError(upstream);
-  const strayLsn = await findAndRecordWalMismatch(context, own, {
-    upstream,
-    password: secrets.replication,
-    timelineInfo,
-  });
+  const upstreamContext = { upstream, password: secrets.replication, timelineInfo };
+  await acceptHarmlessRun(context, own, upstreamContext);
+  const strayLsn = await findAndRecordWalMismatch(context, own, upstreamContext);
   if (strayLsn !== null) return { kind: 'stray', fromLsn: strayLsn };
   if (fork === 'endless') assertNotAhead(own, timelineInfo, upstream);
   else if (await extendsPastFork(context, own, fork, signal)) {
@@ -96,6 +94,25 @@ export async function compareWalWithUpstream(
     return { kind: 'aligned' };
   }
   return { kind: 'outrun', segment };
+}
+
+/** Clears the suspicion against a standby that a user has run, if its WAL is the upstream's. */
+async function acceptHarmlessRun(
+  context: ActionDependencies<'archive' | 'environment' | 'postgres'>,
+  own: LocalWalState,
+  upstreamContext: UpstreamContext,
+): Promise<void> {
+  if ((await readManualPromotion(own.walDirectory))?.isUnverified !== true) return;
+  const { timelineInfo } = upstreamContext;
+  const fork = findForkPoint(own, timelineInfo);
+  if (fork === 'unrelated') return;
+  const shared = fork === 'endless' ? timelineInfo : positionAt(fork, fork.endLsn);
+  const { endLsn } = own.control;
+  if (!hasReached(shared, positionAt(own, endLsn), { diverged: false, unknown: false })) return;
+  const wal = await getWalDirectory(context);
+  if ((await findWalMismatchBeforeLsn(endLsn, { ...own, wal }, upstreamContext)) !== null) return;
+  await context.archive.manualPromotions.expectRole('standby');
+  await context.postgres.inspect();
 }
 
 /**
@@ -233,7 +250,7 @@ async function extendsPastFork(
  * Throws if this server is ahead of its primary on the same timeline. This happens only if the
  * primary has lost WAL, and the user must then decide which server's data to discard.
  */
-function assertNotAhead(
+export function assertNotAhead(
   own: LocalWalState,
   primary: UpstreamTimelineInfo,
   { server }: Upstream,

@@ -5,9 +5,14 @@ import { errorMessage } from '../../core/errors';
 import { hasBackupLabel, readUpstreamConfig } from '../postgres/data-directory';
 import { type ActionDependencies } from '../action-context';
 import { dataDirectory } from '../volume/volume';
-import { readLocalWalState, findAndRecordWalMismatch, getWalDirectory } from './compare';
+import {
+  assertNotAhead,
+  readLocalWalState,
+  findAndRecordWalMismatch,
+  getWalDirectory,
+} from './compare';
 import { clearMismatchedWalTail, loadUpstreamContext, type UpstreamContext } from './stray-wal';
-import { type TimelineHistory } from '../../core/replication/timelines';
+import { findForkPoint, type TimelineHistory } from '../../core/replication/timelines';
 import { type Upstream } from '../../core/replication/types';
 import { discardAbandonedWal, discardWalLeftByRewind } from './abandoned-wal';
 
@@ -94,8 +99,12 @@ async function verifyAgainstUpstream(
     });
     return false;
   }
+  const isFresh = await hasBackupLabel(dataDirectory(context.environment.dataVolume));
+  const { timelineInfo } = upstreamContext;
+  // Within one segment, such a standby would stream, and would confirm commits that it has not received.
+  if (!isFresh && findForkPoint(own, timelineInfo) === 'endless')
+    assertNotAhead(own, timelineInfo, upstream);
   try {
-    const isFresh = await hasBackupLabel(dataDirectory(context.environment.dataVolume));
     const replayedLsn = isFresh ? null : own.control.endLsn;
     const wal = await getWalDirectory(context);
     const fromLsn = await clearMismatchedWalTail(replayedLsn, { ...own, wal }, upstreamContext);

@@ -194,6 +194,22 @@ export async function forceUnseen(life: Life, random: Random): Promise<void> {
   if (life.primary !== other) await switchTo(life, other);
 }
 
+const START = '"$1/pg_ctl" -D "$0" -l /dev/shm/by-hand.log -w start';
+const STOP = '"$1/pg_ctl" -D "$0" stop';
+const PUT_BACK = 'touch "$0/standby.signal"';
+const RUN_AS_PRIMARY = ['rm "$0/standby.signal"', START, STOP];
+/** This run is harmless. */
+const RUN_AS_STANDBY = [START, STOP];
+/** Nothing is archived, and the control file ends up as that of a standby. */
+const RUN_AS_BOTH = [
+  'rm "$0/standby.signal"',
+  START,
+  `"$1/psql" -h "$2" -p "$3" -c 'set synchronous_commit = local' -c 'create table by_hand as select generate_series(1, 5000)'`,
+  `${STOP} -m immediate`,
+  PUT_BACK,
+  ...RUN_AS_STANDBY,
+];
+
 /**
  * A fenced standby runs without `standby.signal`, and thus writes WAL of its own on the cluster's timeline.
  * The file may be put back, and the container may be replaced before the server is unfenced.
@@ -206,7 +222,7 @@ export async function startByHand(life: Life, random: Random): Promise<void> {
   const [settings] = await place.probes.query(
     server,
     'app',
-    "select current_setting('data_directory') as directory, setting as programs from pg_config where name = 'BINDIR'",
+    "select current_setting('data_directory') as directory, current_setting('unix_socket_directories') as sockets, current_setting('port') as port, setting as programs from pg_config where name = 'BINDIR'",
   );
   await place.sessions.close();
   const sinceMs = performance.now();
@@ -216,18 +232,22 @@ export async function startByHand(life: Life, random: Random): Promise<void> {
       .reportsSince(sinceMs)
       .some((each) => each.server === server && each.postgres.state === 'stopped'),
   );
-  life.say(`starting ${server} as a primary: ${JSON.stringify({ isPutBack, isReplaced })}`);
-  const script = [
-    'rm "$0/standby.signal"',
-    '"$1/pg_ctl" -D "$0" -l /dev/shm/by-hand.log -w start',
-    '"$1/pg_ctl" -D "$0" -m fast stop',
-    ...(isPutBack ? ['touch "$0/standby.signal"'] : []),
-  ].join(' && ');
-  await place.swarm
-    .container(server)
-    .run('sh', '-c', script, String(settings!['directory']), String(settings!['programs']));
+  const scripts = isPutBack ? [RUN_AS_PRIMARY, RUN_AS_BOTH, RUN_AS_STANDBY] : [RUN_AS_PRIMARY];
+  const commands = random.pick(scripts);
+  const script = [...commands, ...(isPutBack ? [PUT_BACK] : [])].join(' && ');
+  life.say(`running on ${server}${isReplaced ? ', and replacing its container' : ''}: ${script}`);
+  const values = ['directory', 'programs', 'sockets', 'port'].map((name) =>
+    String(settings![name]),
+  );
+  const readInode = (): Promise<string> =>
+    place.swarm.container(server).run('stat', '-c', '%i', values[0]!);
+  const inode = await readInode();
+  await place.swarm.container(server).run('sh', '-c', script, ...values);
   if (isReplaced) (await place.swarm.takeDown(server))();
   await mark(life);
   await life.type('unfence', CLUSTER, server);
   await life.until('the standby to return', (status) => isStreaming(status, server));
+  if (commands === RUN_AS_STANDBY && (await readInode()) !== inode) {
+    throw new Difference(`${server} was recloned after a harmless run`);
+  }
 }
