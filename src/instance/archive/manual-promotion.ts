@@ -50,8 +50,9 @@ function judgeStandby(
   const wasPrimary = isInRecovery(control)
     ? !hasSignal && timeline > control.timeline
     : !hasSignal || (position !== null && control.clusterState !== 'in crash recovery');
-  if (wasPrimary)
+  if (wasPrimary) {
     return { timeline, ...(position?.timeline === timeline && { fromLsn: position.lsn }) };
+  }
   if (!isStopped || position === null) return null;
   // A later run as a standby erases all other traces from the control file.
   const isUnmoved = hasReached(position, positionAt(control, control.endLsn), {

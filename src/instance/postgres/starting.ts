@@ -94,15 +94,7 @@ export async function startStandby(
   signal: AbortSignal,
 ): Promise<void> {
   const { environment, postgres, state } = context;
-  // A user may have started the server while it was fenced. It must then be compared with its upstream.
-  await postgres.inspectIfChanged();
-  const isManual =
-    postgres.report.state === 'stopped' && postgres.report.manualTimeline !== undefined;
-  // A forced promotion also begins with this action.
-  if (isManual && state.values.assignment?.task.kind !== 'primary') {
-    state.set({ rejoin: null });
-    return;
-  }
+  if (await needsComparisonFirst(context)) return;
   const historyFetched =
     isAligned === true && upstream !== null ? fetchTimelineHistory(context, upstream) : undefined;
   if (upstream !== null) await configureUpstream(context, upstream);
@@ -142,6 +134,20 @@ export async function startStandby(
   } finally {
     clearInterval(watch);
   }
+}
+
+/** A user may have run the server while it was fenced. It must then be compared with its upstream. */
+async function needsComparisonFirst({
+  postgres,
+  state,
+}: ActionDependencies<'postgres' | 'state'>): Promise<boolean> {
+  await postgres.inspectIfChanged();
+  const { report } = postgres;
+  if (report.state !== 'stopped' || report.manualTimeline === undefined) return false;
+  // A forced promotion also begins with a start as a standby.
+  if (state.values.assignment?.task.kind === 'primary') return false;
+  state.set({ rejoin: null });
+  return true;
 }
 
 /**

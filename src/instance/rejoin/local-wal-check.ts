@@ -102,8 +102,9 @@ async function verifyAgainstUpstream(
   const isFresh = await hasBackupLabel(dataDirectory(context.environment.dataVolume));
   const { timelineInfo } = upstreamContext;
   // Within one segment, such a standby would stream, and would confirm commits that it has not received.
-  if (!isFresh && findForkPoint(own, timelineInfo) === 'endless')
+  if (!isFresh && findForkPoint(own, timelineInfo) === 'endless') {
     assertNotAhead(own, timelineInfo, upstream);
+  }
   try {
     const replayedLsn = isFresh ? null : own.control.endLsn;
     const wal = await getWalDirectory(context);
