@@ -16,15 +16,26 @@ const PROMOTE_AND_COMMIT = `do $$ begin perform pg_promote(false);
   while pg_is_in_recovery() loop perform pg_sleep(0.001); end loop; commit;
   insert into numbers (filler) select 'by hand' from generate_series(1, 500); end $$`;
 
+async function withCluster(
+  test: Mocha.Context,
+  use: (servers: LocalCluster<(typeof NAMES)[number]>) => Promise<void>,
+): Promise<void> {
+  const binDirectory = findBinDirectory();
+  if (binDirectory === null || runAs() === null) test.skip();
+  const servers = await LocalCluster.create(binDirectory, NAMES, settingsWith({}));
+  try {
+    await use(servers);
+  } finally {
+    await servers.end();
+  }
+}
+
 describe('a second promotion at one LSN', function () {
   this.timeout(300_000);
 
   for (const [title, successor, fields, timeline] of CASES) {
     it(`leaves the same rows on every server if ${title}`, async function () {
-      const binDirectory = findBinDirectory();
-      if (binDirectory === null || runAs() === null) this.skip();
-      const servers = await LocalCluster.create(binDirectory, NAMES, settingsWith({}));
-      try {
+      await withCluster(this, async (servers) => {
         await servers.write(10);
         await servers.leader.stopFor('pg2', 'pg1');
         await servers.promote('pg2');
@@ -53,9 +64,7 @@ describe('a second promotion at one LSN', function () {
         for (const name of NAMES) {
           await eventually(async () => (await servers.at(name).sql(unarchived)) === '0');
         }
-      } finally {
-        await servers.end();
-      }
+      });
     });
   }
 });
@@ -65,10 +74,7 @@ describe('a standby that was promoted by hand at the LSN of a later failover', f
 
   for (const isLeft of [false, true]) {
     it(`saves its commits and rejoins if the cluster ${isLeft ? 'has left' : 'is on'} that timeline ID`, async function () {
-      const binDirectory = findBinDirectory();
-      if (binDirectory === null || runAs() === null) this.skip();
-      const servers = await LocalCluster.create(binDirectory, NAMES, settingsWith({}));
-      try {
+      await withCluster(this, async (servers) => {
         const pg2 = servers.at('pg2');
         await servers.write(10);
         await servers.leader.stopFor('pg2', 'pg1');
@@ -88,9 +94,7 @@ describe('a standby that was promoted by hand at the LSN of a later failover', f
         expect(await pg2.sql('select count(*) from numbers')).to.equal('11');
         const { divergence } = servers.leader.last('pg2')!;
         expect(divergence).to.include({ transactions: 1, timeline: 1, isManual: true });
-      } finally {
-        await servers.end();
-      }
+      });
     });
   }
 });
@@ -100,10 +104,7 @@ describe('the rewind of a standby that was promoted by hand', function () {
 
   for (const isAhead of [false, true]) {
     it(`leaves none of its timeline, and ${isAhead ? 'counts replicated commits as lost in the failover' : 'reports its commit'}`, async function () {
-      const binDirectory = findBinDirectory();
-      if (binDirectory === null || runAs() === null) this.skip();
-      const servers = await LocalCluster.create(binDirectory, NAMES, settingsWith({}));
-      try {
+      await withCluster(this, async (servers) => {
         const pg2 = servers.at('pg2');
         await servers.write(10);
         await servers.expectSameRows('pg3');
@@ -130,9 +131,7 @@ describe('the rewind of a standby that was promoted by hand', function () {
         expect([divergence?.isManual, divergence?.wasSyncOverridden]).to.deep.equal(
           isAhead ? [undefined, true] : [true, undefined],
         );
-      } finally {
-        await servers.end();
-      }
+      });
     });
   }
 });
@@ -141,10 +140,7 @@ describe('the forced promotion of a stopped standby that was promoted by hand', 
   this.timeout(300_000);
 
   it('starts a new timeline with its commits', async function () {
-    const binDirectory = findBinDirectory();
-    if (binDirectory === null || runAs() === null) this.skip();
-    const servers = await LocalCluster.create(binDirectory, NAMES, settingsWith({}));
-    try {
+    await withCluster(this, async (servers) => {
       await servers.leader.stopFor('pg2', 'pg1');
       await servers.at('pg2').sql(PROMOTE_AND_COMMIT);
       await servers.stop('pg2');
@@ -153,8 +149,6 @@ describe('the forced promotion of a stopped standby that was promoted by hand', 
       await servers.follow('pg3');
       await servers.expectSameRows('pg3');
       expect(await servers.at('pg3').sql('select count(*) from numbers')).to.equal('500');
-    } finally {
-      await servers.end();
-    }
+    });
   });
 });
