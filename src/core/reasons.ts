@@ -533,7 +533,6 @@ type CommandErrorCode =
   | 'PasswordsOverlap'
   | 'PauseLength'
   | 'PrimaryLives'
-  | 'PromotedByHand'
   | 'Replaced'
   | 'ReportNotWritten'
   | 'RestartDiscarded'

@@ -317,6 +317,8 @@ export interface PendingPromotion {
   readonly fallback: string | null;
   /** Whether the chosen server is a stopped former primary. */
   readonly isStopped: boolean;
+  /** See `failover/manual-timelines.ts`. */
+  readonly hasAmbiguousWal?: true;
 }
 
 export interface PrimaryOverride {

@@ -71,6 +71,7 @@ import {
   isTimelineForkRequested,
   openArchiveForPeers,
 } from './rollback/timeline-fork';
+import { takeOverManualRun } from './manual-runs/manual-takeover';
 import { quarantineDiscardedArchive } from './rollback/discarded-archive';
 import { measureWalEnd } from './rollback/measure-wal';
 import { cancelUpgrade, performUpgradeStep } from './major-upgrade/actions';
@@ -127,6 +128,11 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
       await openArchive(context);
       await prepareRestoredPrimary(context);
     } else {
+      const { assignment } = context.state.values;
+      if (assignment?.task.kind === 'primary' && assignment.task.hasAmbiguousWal === true) {
+        await takeOverManualRun(context, assignment.task);
+        await noteTerm(context, assignment.term);
+      }
       await requireWrittenWal(context, signal);
       await clearRecoveryTarget(dataDirectory(context.environment.dataVolume));
     }

@@ -1,34 +1,13 @@
 /** pg2 is promoted and commits unseen. Another server then takes over at the same LSN. */
 import { expect } from 'chai';
-import { settingsWith } from './support/assignments';
-import { findBinDirectory, runAs } from './support/instance-process';
-import { eventually, LocalCluster } from './support/local-cluster';
+import { eventually } from './support/local-cluster';
+import { NAMES, PROMOTE_AND_COMMIT, withCluster } from './support/manual-runs';
 
-const NAMES = ['pg1', 'pg2', 'pg3'] as const;
 const CASES = [
   ['a standby skips the reserved ID', 'pg3', { reservedTimeline: 2 }, 3],
   ['the stopped primary skips the reserved ID', 'pg1', { reservedTimeline: 2, forkAbove: 1 }, 3],
   ['an earlier operator reserves no ID', 'pg3', {}, 2],
 ] as const;
-
-/** The commit must precede the instance manager's reaction. */
-const PROMOTE_AND_COMMIT = `do $$ begin perform pg_promote(false);
-  while pg_is_in_recovery() loop perform pg_sleep(0.001); end loop; commit;
-  insert into numbers (filler) select 'by hand' from generate_series(1, 500); end $$`;
-
-async function withCluster(
-  test: Mocha.Context,
-  use: (servers: LocalCluster<(typeof NAMES)[number]>) => Promise<void>,
-): Promise<void> {
-  const binDirectory = findBinDirectory();
-  if (binDirectory === null || runAs() === null) test.skip();
-  const servers = await LocalCluster.create(binDirectory, NAMES, settingsWith({}));
-  try {
-    await use(servers);
-  } finally {
-    await servers.end();
-  }
-}
 
 describe('a second promotion at one LSN', function () {
   this.timeout(300_000);

@@ -153,6 +153,12 @@ const HUNTS: readonly FixedLife[] = [
     'full.1 commit.1 start-by-hand.10 commit.2 failover.1 start-by-hand.1 start-by-hand.2 start-by-hand.3 commit.3 latest.1',
   ),
   found(
+    'forced-started',
+    'the promotion of such a standby is forced',
+    '2,17,preferred,none,plain',
+    'full.1 commit.1 force-started.1 commit.2 verify.1 force-started.2 commit.3 verify.2 latest.1',
+  ),
+  found(
     'fast-clock',
     "the operator's clock is ahead",
     SINGLE,

@@ -52,6 +52,7 @@ const THEMES = {
         'promote-unseen',
         'force-unseen',
         'start-by-hand',
+        'force-started',
         'boundary-failover',
         'boundary-reconnect',
       ],
@@ -127,6 +128,8 @@ const NEEDS: Readonly<Record<string, (layout: Layout) => boolean>> = {
   // These steps need a commit or an update while a possibly synchronous standby is down.
   failover: ({ servers, durability }) => servers > 1 && durability !== 'required',
   'start-by-hand': ({ servers, durability }) => servers > 1 && durability !== 'required',
+  'force-started': ({ servers, durability, isDelayed }) =>
+    servers > 1 && !isDelayed && durability !== 'required',
   'emptied-failover': ({ servers, durability }) => servers > 1 && durability === 'asynchronous',
   'boundary-failover': ({ servers, durability, isDelayed }) =>
     servers > 1 && !isDelayed && durability !== 'required',

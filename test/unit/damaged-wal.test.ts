@@ -8,7 +8,9 @@ import { type DiscardWalOptions, discardWal } from '../../src/instance/retention
 import { expect } from 'chai';
 import sinon from 'sinon';
 import { createLogger } from 'winston';
-import { findBlockingDamage } from '../../src/core/archive/damaged-wal';
+import { findBlockingDamage, listGapSegments } from '../../src/core/archive/damaged-wal';
+import { parseTimelineHistory } from '../../src/core/replication/timelines';
+import { renderHistoryWithGap } from '../../src/core/replication/wal-gap';
 import { SegmentScanner } from '../../src/core/archive/segment-scanner';
 import { truncateFileHash } from '../../src/core/archive/stored-files';
 import {
@@ -322,6 +324,17 @@ describe('damaged WAL', () => {
       null,
       null,
     ]);
+  });
+
+  it('includes the gap with which a timeline begins', () => {
+    const text = renderHistoryWithGap('1\t0/3000000\tno recovery target specified\n', {
+      timeline: 2,
+      lsn: position(5.5),
+    });
+    const history = parseTimelineHistory(`${text}\n4\t0/9000000\tno recovery target specified\n`);
+    expect(listGapSegments({ timeline: 5, history }, 16 * 1024 ** 2)).to.deep.equal(
+      ranges([4, 5, 5]),
+    );
   });
 
   it('ends the off-site recovery point until the intact version has replaced its upload', async () => {

@@ -1,9 +1,14 @@
 /** The cluster must not share a timeline ID with a standby that was promoted by hand. */
 import { expect } from 'chai';
+import { describeExpectedDataLoss } from '../../src/cli/text/expected-loss';
 import { buildClusterView } from '../../src/core/build-view';
+import { hasReceivedAllWal } from '../../src/core/failover/candidate-wal';
 import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
-import { buildPendingPromotion } from '../../src/core/failover/pending-promotion';
-import { type Report } from '../../src/core/protocol';
+import {
+  buildPendingPromotion,
+  buildTimelineFields,
+} from '../../src/core/failover/pending-promotion';
+import { type ControlData, type Report } from '../../src/core/protocol';
 import { type ClusterView } from '../../src/core/situation';
 import { type ClusterState } from '../../src/core/state';
 import { beginFailover } from '../../src/core/transitions/roles';
@@ -33,9 +38,21 @@ function forcing(changes: Partial<ClusterState>): ClusterView {
 const eligibleIn = (view: ClusterView): readonly string[] =>
   evaluateFailoverCandidates(view).eligible.map(({ server }) => server.name);
 
+/** The fields that the assignment gets if pg2 is chosen. */
+function fieldsIn(view: ClusterView): ReturnType<typeof buildTimelineFields> {
+  const { state } = view;
+  const promotion = buildPendingPromotion(
+    view,
+    { ...state.change!, to: 'pg2' },
+    { timeline: 2, lsn: LSN },
+  );
+  return buildTimelineFields({ ...state, term: promotion.term, promotion });
+}
+
 describe('a stopped standby that was promoted by hand', () => {
-  it('can be promoted while its timeline ID is unused', () => {
+  it('keeps its WAL while its timeline ID is unused', () => {
     expect(eligibleIn(forcing({ timeline: 1 }))).to.deep.equal(['pg2']);
+    expect(fieldsIn(forcing({ timeline: 1 }))).to.deep.equal({ forkAbove: 2 });
   });
 
   const promotion = { term: pair.state!.term, start: { timeline: 1, lsn: LSN }, fallback: null };
@@ -48,21 +65,28 @@ describe('a stopped standby that was promoted by hand', () => {
     },
   };
   for (const [name, changes] of Object.entries(REUSES)) {
-    it(`is rejected if the cluster ${name}`, () => {
-      const { eligible, rejected } = evaluateFailoverCandidates(forcing(changes));
-      expect(eligible).to.deep.equal([]);
-      expect(rejected[0]?.because).to.include(
-        'promoted by hand, and wrote its own WAL on timeline 2',
-      );
+    it(`continues after a gap if the cluster ${name}`, () => {
+      const view = forcing(changes);
+      expect(eligibleIn(view)).to.deep.equal(['pg2']);
+      expect(fieldsIn(view)).to.include({ hasAmbiguousWal: true });
+      expect(describeExpectedDataLoss(view, view.servers[1]!).at(-1)).to.include('will have a gap');
     });
   }
 
-  it('is accepted once all other servers and the store have been removed from the cluster file', () => {
-    const view = forcing({ timeline: 2 });
-    const servers = view.servers.map((each) => ({ ...each, isRemoved: each.name !== 'pg2' }));
-    expect(eligibleIn({ ...view, servers })).to.deep.equal(['pg2']);
-    const spec = { ...view.spec, archive: { ...view.spec.archive, remote: {} as never } };
-    expect(eligibleIn({ ...view, servers, spec })).to.deep.equal([]);
+  it('is rejected unless a user accepts data loss', () => {
+    const view = forcing({ timeline: 1 });
+    const { eligible, rejected } = evaluateFailoverCandidates({
+      ...view,
+      state: { ...view.state, request: null },
+    });
+    expect(eligible).to.deep.equal([]);
+    expect(rejected[0]?.because).to.include('has run without pgswarm');
+  });
+
+  it("is not assumed to have the primary's WAL because of its LSN", () => {
+    const [candidate] = evaluateFailoverCandidates(forcing({ timeline: 2 })).eligible;
+    const { control } = stoppedReport('shut down', LSN, 2) as { control: ControlData };
+    expect(hasReceivedAllWal(candidate!, control, true)).to.equal(false);
   });
 
   it('has its timeline ID skipped by the promotion of another server', () => {

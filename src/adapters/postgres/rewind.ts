@@ -63,6 +63,7 @@ const REWIND_OPTIONS = ['--progress', '--restore-target-wal'];
 export async function recoverInSingleUserMode(
   directory: string,
   binDirectory: string,
+  purpose = 'running pg_rewind',
 ): Promise<void> {
   await killLeftoverProcesses(directory);
   try {
@@ -75,7 +76,7 @@ export async function recoverInSingleUserMode(
     );
   } catch (error) {
     throw explainPostgresFailure(error, {
-      attempted: 'could not complete crash recovery before running pg_rewind',
+      attempted: `could not complete crash recovery before ${purpose}`,
       fallbackReason: 'RecoveryFailed',
     });
   }

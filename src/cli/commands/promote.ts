@@ -7,8 +7,6 @@
 import { OperatingError } from '../../core/errors';
 import { formatDuration } from '../../core/spec/quantities';
 import { buildSwitchoverWarnings } from '../../core/replication/subscribers';
-import { checkManualTimeline } from '../../core/failover/manual-timelines';
-import { findLastUsedTimeline } from '../../core/failover/pending-promotion';
 import { findSwitchoverBlocker } from '../../core/failover/switchover-blocker';
 import { usesSharedStorage } from '../../core/shared-storage/shared-storage';
 import { type ServerView, type ClusterView } from '../../core/situation';
@@ -56,7 +54,6 @@ export async function run(
   assertCanPromote(loaded.view, server);
   if (loaded.view.state.primary === server) return withdrawPendingRequest(ports, loaded, server);
   assertNotRemoved(loaded.view, server);
-  assertHasOwnTimeline(loaded.view, server);
   const warning = promotionWarning(loaded.view, server, options);
   if (warning !== null && options.yes !== true) {
     await requireConfirmation(ports, { warning, expectedInput: server });
@@ -348,13 +345,4 @@ function assertNotRemoved({ servers, primary }: LoadedCluster['view'], server: s
   if (!isRemoved || primary?.asPrimary == null) return;
   const text = `Cannot promote ${server}: it has been removed from the cluster file. Restore its entry first.`;
   throw createCommandError('ServerRemoved', text);
-}
-
-/** The request would otherwise begin a failover that cannot elect this server. */
-function assertHasOwnTimeline(view: ClusterView, server: string): void {
-  const target = view.servers.find(({ name }) => name === server);
-  const because = target && checkManualTimeline(target, view, findLastUsedTimeline(view));
-  if (because != null) {
-    throw createCommandError('PromotedByHand', `Cannot promote ${server}: ${because}.`);
-  }
 }

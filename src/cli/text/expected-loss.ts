@@ -2,6 +2,8 @@
  * Describes how much data a promotion could lose, so that the user can decide whether to proceed.
  */
 import { highestReceivedLsn } from '../../core/failover/candidate-wal';
+import { hasAmbiguousWal } from '../../core/failover/manual-timelines';
+import { findLastUsedTimeline } from '../../core/failover/pending-promotion';
 import { lastKnownPrimaryPosition } from '../../core/failover/primary-position';
 import { bytesBehind, type Position, positionAt } from '../../core/postgres/position';
 import { type ServerView, type ClusterView } from '../../core/situation';
@@ -22,6 +24,11 @@ export function describeExpectedDataLoss(view: ClusterView, target: ServerView):
       return [
         `${target.name} is not responding as a standby, so the amount of data loss cannot be estimated.`,
         `Every transaction on ${primary} that ${target.name} has not received will be lost.`,
+        ...(hasAmbiguousWal(target, findLastUsedTimeline(view))
+          ? [
+              `${target.name} has run without pgswarm. It keeps its data, but its WAL cannot be archived. The recovery window will have a gap, and the other servers will be recloned.`,
+            ]
+          : []),
       ];
     }
     const sentence = `Could not estimate the data loss: ${target.name} is not responding as a standby, so its LSN is unknown. See: pgswarm why ${view.spec.cluster}`;

@@ -2,6 +2,7 @@
 import { type TimelineHistory } from '../replication/timelines';
 import { describeTimelineMismatch, type ArchiveContents } from './backups';
 import {
+  createSegmentInventory,
   filterSegmentsFrom,
   intersectSegmentInventories,
   subtractSegmentInventory,
@@ -10,6 +11,7 @@ import { filterSegmentsByTimelineHistory, isSegmentInTimelineHistory } from './l
 import { type SegmentInventory } from './types';
 import {
   formatSegmentName,
+  segmentNumberAtLsn,
   segmentNumberBeforeLsn,
   type WalFile,
   type WalSegment,
@@ -35,6 +37,22 @@ export const damageNoteFile = (
   { timeline, segment }: { readonly timeline: number; readonly segment: string },
   bytes: number,
 ): WalFile => ({ kind: 'label', timeline, segment, offsetBytes: (bytes - 2) | 1 });
+
+/** Returns the first missing segment of each timeline that begins with a gap. */
+export const listGapSegments = (
+  { timeline, history }: TimelineHistory,
+  segmentBytes: number,
+): SegmentInventory =>
+  createSegmentInventory(
+    history.flatMap(({ hasGap, endLsn }, index) =>
+      hasGap === true
+        ? {
+            timeline: history[index + 1]?.timeline ?? timeline,
+            number: segmentNumberAtLsn(endLsn, segmentBytes),
+          }
+        : [],
+    ),
+  );
 
 /**
  * Returns the first damaged segment that keeps even the newest backup from reaching the present.

@@ -74,7 +74,7 @@ const AWAITING_BACKUP = createInactiveResult(
 export const checkRecoveryWindow: ConditionCheck = (view) => {
   const damaged = view.primary?.report?.archive?.damagedSegment;
   if (damaged !== undefined) {
-    const message = `WAL segment ${damaged} is damaged and no server has an intact copy, so later commits cannot be restored without a new backup; ${describeBackupRemedy(view.state)}`;
+    const message = `WAL segment ${damaged} is damaged or missing, and no server has an intact copy, so later commits cannot be restored without a new backup; ${describeBackupRemedy(view.state)}`;
     return createFailedResult('WalMissing', message);
   }
   const best = evaluateBestArchive(view);

@@ -17,6 +17,7 @@ import { type ServerView, type ClusterView } from '../situation';
 import { type ClusterState } from '../state';
 import { isPossiblyBehindSubscribers } from '../replication/subscribers';
 import { checkFailoverQuorum, getCommitHolders } from '../replication/sync';
+import { wasPromotedByHand } from './manual-timelines';
 import {
   findPendingPromotion,
   findTermStart,
@@ -49,6 +50,7 @@ export const hasReceivedAllWal = (
   control: ControlData,
   unknown: boolean,
 ): boolean =>
+  !wasPromotedByHand(candidate.server) &&
   hasReached(
     { timeline: positionOf(candidate).timeline || control.timeline, lsn: candidate.receivedLsn },
     positionAt(control, control.endLsn),

@@ -22,8 +22,8 @@ import { countMissingFailoverSlots } from '../replication/subscribers';
 import { getCommitHolders } from '../replication/sync';
 import { findLostConfirmation } from '../replication/confirmed';
 import { areEnoughPeersReporting } from './fencing-quorum';
-import { checkManualTimeline } from './manual-timelines';
-import { findLastUsedTimeline, findTermStart, findStoppedCandidateEnd } from './pending-promotion';
+import { wasPromotedByHand } from './manual-timelines';
+import { findTermStart, findStoppedCandidateEnd } from './pending-promotion';
 import { getConfirmedLsns, lastKnownPrimaryLsn } from './primary-position';
 import { failoverPriority } from './priority';
 import { describeDiskFault } from '../servers/disk-health';
@@ -201,9 +201,14 @@ function checkAvailability(server: ServerView, view: ClusterView): PromotionBloc
   const because =
     findDataVolumeProblem(server, view) ??
     describeDiskFault(server) ??
-    checkManualTimeline(server, view, findLastUsedTimeline(view));
+    checkManualPromotion(server, view.state);
   return because === null ? null : persistentBlocker(because);
 }
+
+const checkManualPromotion = (server: ServerView, { request }: ClusterState): string | null =>
+  wasPromotedByHand(server) && !(request?.to === server.name && request.acceptsLoss)
+    ? 'the server has run without pgswarm and may lack commits, so it must rejoin first; promotion requires --accept-data-loss'
+    : null;
 
 /**
  * Rejects a candidate that is not listed in `LeaseContract.peers`. When no operator is reachable,

@@ -14,18 +14,12 @@ export const listManualTimelines = ({ servers }: ClusterView): readonly number[]
   servers.flatMap(({ lastReport }) => manualTimelineOf(lastReport) ?? []);
 
 /**
- * Explains why a server must rejoin before it is promoted, or returns null. `lastUsed` is the highest ID
- * that the cluster may have used. The last declared server can never rejoin, so it is accepted
- * unless it would spoil an off-site copy.
+ * Whether the server has written WAL under names that the cluster may have used too. `lastUsed` is the
+ * highest ID that the cluster may have used. A promotion must replace that WAL with a gap.
  */
-export function checkManualTimeline(
-  { name, report }: ServerView,
-  { servers, spec }: ClusterView,
-  lastUsed: number,
-): string | null {
-  const timeline = manualTimelineOf(report);
-  if (timeline === undefined || timeline > lastUsed) return null;
-  const isAlone = servers.every((each) => each.name === name || each.isRemoved);
-  if (isAlone && spec.archive.remote === undefined) return null;
-  return `the server was promoted by hand, and wrote its own WAL on timeline ${timeline}, which the cluster may have used too. Its promotion could lose commits and make the archives unrestorable, so it must rejoin first. If no other server returns, see docs/manual/data-loss.md`;
-}
+export const hasAmbiguousWal = ({ report }: ServerView, lastUsed: number): boolean =>
+  (manualTimelineOf(report) ?? Infinity) <= lastUsed;
+
+/** The LSN of a server that was promoted by hand says nothing about the commits that it has. */
+export const wasPromotedByHand = ({ report }: ServerView): boolean =>
+  manualTimelineOf(report) !== undefined;

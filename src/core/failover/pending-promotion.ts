@@ -8,7 +8,7 @@ import { type WalPosition } from '../replication/types';
 import { type ClusterView, type ServerView } from '../situation';
 import { type ClusterState, type PendingPromotion, type RoleChange } from '../state';
 import { coversOnlyThisTerm } from '../replication/sync';
-import { listManualTimelines } from './manual-timelines';
+import { hasAmbiguousWal, listManualTimelines } from './manual-timelines';
 
 /** After this long, the old primary prepares to take over again. */
 const PROMOTION_OVERDUE_MS = 5_000;
@@ -41,17 +41,20 @@ export function buildPendingPromotion(
   start: WalPosition,
 ): PendingPromotion {
   const { state, servers } = view;
+  const chosen = servers.find(({ name }) => name === change.to);
+  const lastUsed = findLastUsedTimeline(view, change);
   return {
     term: state.term + 1,
     start,
     reservedTimeline: Math.max(
-      findLastUsedTimeline(view, change),
+      lastUsed,
       ...listManualTimelines(view),
       start.timeline,
       view.primary?.lastReport?.archive?.window?.timeline ?? 0,
     ),
     fallback: change.cause === 'unusable' ? null : change.from,
-    isStopped: servers.some(({ name, asStandby }) => name === change.to && asStandby === null),
+    isStopped: chosen?.asStandby === null,
+    ...(chosen !== undefined && hasAmbiguousWal(chosen, lastUsed) && { hasAmbiguousWal: true }),
   };
 }
 
@@ -78,13 +81,17 @@ export const isPromotionOverdue = ({ state, nowMs, situation }: ClusterView): bo
 
 export function buildTimelineFields(
   state: ClusterState,
-): Pick<Extract<AssignedTask, { kind: 'primary' }>, 'forkAbove' | 'reservedTimeline'> {
+): Pick<
+  Extract<AssignedTask, { kind: 'primary' }>,
+  'forkAbove' | 'reservedTimeline' | 'hasAmbiguousWal'
+> {
   const pending = findPendingPromotion(state);
   if (pending === null) return {};
   const { start, reservedTimeline, isStopped } = pending;
   return {
     ...(isStopped ? { forkAbove: start.timeline } : {}),
     ...(reservedTimeline > start.timeline ? { reservedTimeline } : {}),
+    ...(pending.hasAmbiguousWal && { hasAmbiguousWal: true }),
   };
 }
 

@@ -163,6 +163,8 @@ export type AssignedTask =
       readonly forkAbove?: number;
       /** The highest timeline ID that an earlier primary may have used. A promotion must exceed it. */
       readonly reservedTimeline?: number;
+      /** Set if the server has written WAL without pgswarm, under names that the cluster may have used. */
+      readonly hasAmbiguousWal?: true;
       /** A step of a major upgrade to run while PostgreSQL serves clients. */
       readonly upgrade?: MajorUpgradeOrder;
     }

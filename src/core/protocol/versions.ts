@@ -45,6 +45,7 @@ export const PROTOCOL_0_4_0 = 18;
 /**
  * The version that this instance manager reports. A release that adds a task or an order increments
  * it, and gets a constant like those above once a decision depends on it. Release 0.5.0 added
- * `hasSuccessor`, `reservedTimeline`, `replacementVolume` and the `revision` of the lease settings.
+ * `hasSuccessor`, `reservedTimeline`, `hasAmbiguousWal`, `replacementVolume` and the
+ * `revision` of the lease settings.
  */
 export const PROTOCOL_VERSION = 19;

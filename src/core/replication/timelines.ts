@@ -6,6 +6,7 @@
 import { compareLsn, type Lsn, normalizeLsn } from '../postgres/lsn';
 import { parseAbandonedTimeline } from './abandoned-timeline';
 import { type TimelineHistoryEntry, type AbandonedTimeline } from './types';
+import { hasWalGapNote } from './wal-gap';
 
 /** A server's current timeline and its ancestors, oldest first. */
 export interface TimelineHistory {
@@ -44,6 +45,7 @@ export function parseTimelineHistory(text: string): readonly TimelineHistoryEntr
             timeline: Number(match[1]),
             endLsn: normalizeLsn(match[2]),
             ...(abandoned && { abandoned }),
+            ...(hasWalGapNote(line) && { hasGap: true as const }),
           },
         ];
   });

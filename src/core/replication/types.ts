@@ -7,6 +7,8 @@ export interface TimelineHistoryEntry {
   readonly endLsn: Lsn;
   /** Set if a restore created the next timeline, and discarded commits. */
   readonly abandoned?: AbandonedTimeline;
+  /** Set if the next timeline's first WAL does not exist, so that no recovery can continue there. */
+  readonly hasGap?: true;
 }
 
 /** The timeline that clients used until a restore replaced it. */

@@ -58,7 +58,7 @@ import { damageNoteFile } from '../../core/archive/damaged-wal';
 import { moveDurably, salvageSegment, openCopyPath } from './salvage';
 import { hashWithoutPadding } from './segment-padding';
 import { SegmentChecker, type SegmentCheckerOptions, type WalSource } from './segment-checker';
-import { isManualTimeline } from './manual-timeline';
+import { isManualTimeline } from '../manual-runs/manual-timeline';
 import { type Permitted } from '../../core/retention/permit';
 
 export interface ArchiveStoreOptions {

@@ -54,7 +54,10 @@ import { OpenSegmentArchiver, type TimestampedWalPosition } from './open-segment
 import { type WalRetentionPort, type LocalWalInventory } from '../retention/retention';
 import { discardWal } from '../retention/discard-wal';
 import { TimelineHistoryCache } from './histories';
-import { ManualPromotionGuard, type ManualPromotionGuardOptions } from './manual-promotion';
+import {
+  ManualPromotionGuard,
+  type ManualPromotionGuardOptions,
+} from '../manual-runs/manual-promotion';
 import { setMarkerFile } from './marker-files';
 import { GrowthRateEstimator } from '../volume/growth-rate';
 import { type ArchiveMetricsRecorder } from '../instance-metrics';
@@ -94,7 +97,11 @@ import {
 } from '../../core/replication/timelines';
 import { type VolumeSpace } from '../../core/storage/types';
 import { ScrubPosition } from './scrub-position';
-import { findBlockingDamage, mayBeUnfinished } from '../../core/archive/damaged-wal';
+import {
+  findBlockingDamage,
+  listGapSegments,
+  mayBeUnfinished,
+} from '../../core/archive/damaged-wal';
 import { type Permitted } from '../../core/retention/permit';
 
 export interface ArchiveOptions extends Pick<ManualPromotionGuardOptions, 'readControl'> {
@@ -496,6 +503,11 @@ export class Archive implements WalRetentionPort {
     if (isWithheld) this.#components?.restorer.abortPeerRequests();
   }
 
+  /** The highest timeline that this archive or a peer's is known to have. */
+  get newestTimeline(): number {
+    return newestTimelineHistory(this.#histories.all).timeline;
+  }
+
   /** Returns a timeline's history if this archive or a peer's is known to have it. */
   findTimelineHistory(timeline: number): TimelineHistory | null {
     return findTimelineHistory(timeline, this.#histories.all);
@@ -855,7 +867,9 @@ export class Archive implements WalRetentionPort {
   }
 
   #reportDamage({ store, database }: ArchiveComponents): Pick<ArchiveReport, 'damagedSegment'> {
-    const damaged = this.damaged();
+    const lineage = newestTimelineHistory(this.#histories.all);
+    const gaps = listGapSegments(lineage, database.segmentBytes);
+    const damaged = mergeSegmentInventories(this.damaged(), gaps);
     const file =
       damaged.length === 0
         ? null
@@ -869,7 +883,7 @@ export class Archive implements WalRetentionPort {
               ),
             },
             damaged,
-            newestTimelineHistory(this.#histories.all),
+            lineage,
           );
     if (file !== this.#damage.file) this.#damage = { file, sinceMs: performance.now() };
     const isWaiting =

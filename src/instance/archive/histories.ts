@@ -241,7 +241,7 @@ export class TimelineHistoryCache {
   }
 
   #share(entry: TimelineHistoryEntry): TimelineHistoryEntry {
-    const key = `${entry.timeline} ${entry.endLsn} ${entry.abandoned?.untilMs ?? ''}`;
+    const key = `${entry.timeline} ${entry.endLsn} ${entry.abandoned?.untilMs ?? entry.hasGap ?? ''}`;
     const known = this.#entries.get(key) ?? entry;
     this.#entries.set(key, known);
     return known;

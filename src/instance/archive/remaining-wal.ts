@@ -32,7 +32,7 @@ import { listPartialSegments } from './open-segment';
 import { type DatabaseSystemIdentity } from './peer-archives';
 import { getOpenSegmentDirectory, openCopyPath } from './salvage';
 import { readOpenCopy } from './stored-wal';
-import { isManualTimeline, readManualTimeline } from './manual-timeline';
+import { isManualTimeline, readManualTimeline } from '../manual-runs/manual-timeline';
 
 interface RemainingWalContext {
   readonly store: ArchiveStore;

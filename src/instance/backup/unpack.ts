@@ -23,7 +23,7 @@ import { mayHaveWrongVisibilityMaps } from '../../core/backup/incremental-defect
 import { parseTarArchivePath } from '../../core/backup/tar-archives';
 import { verifyFileChecksum } from './checksums';
 import { compareWithManifest } from './verify-contents';
-import { STANDBY_RECORD_FILE } from '../archive/standby-record';
+import { STANDBY_RECORD_FILE } from '../manual-runs/standby-record';
 
 export interface UnpackBackupOptions {
   /** The directory that contains the PostgreSQL binaries. If empty, they are looked up in PATH. */

@@ -19,12 +19,14 @@ import { planPrimarySyncActions } from './sync-override';
 
 /**
  * Whether the server must start as a standby and then be promoted. Promotion is the only way to
- * start a new timeline.
+ * start a new timeline without a gap.
  */
 const needsPromotion = (
-  { standbySignal, control }: Extract<PostgresReport, { state: 'stopped' }>,
-  forkAbove = 0,
-): boolean => standbySignal || (control !== null && control.timeline <= forkAbove);
+  { standbySignal, control, manualTimeline }: Extract<PostgresReport, { state: 'stopped' }>,
+  { forkAbove = 0, hasAmbiguousWal }: Extract<AssignedTask, { kind: 'primary' }>,
+): boolean =>
+  (hasAmbiguousWal !== true || manualTimeline === undefined) &&
+  (standbySignal || (control !== null && control.timeline <= forkAbove));
 
 export function planPrimaryActions(
   facts: LocalServerState,
@@ -34,7 +36,7 @@ export function planPrimaryActions(
   if (facts.isClientAccessDisabled && isPostgresRunning(postgres)) return [{ kind: 'stop' }];
   switch (postgres.state) {
     case 'stopped':
-      if (needsPromotion(postgres, task.forkAbove)) {
+      if (needsPromotion(postgres, task)) {
         return [{ kind: 'start-standby', upstream: null }];
       }
       return facts.mayStartPrimary ? [{ kind: 'start-primary' }] : [];

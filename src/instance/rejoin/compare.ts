@@ -24,7 +24,7 @@ import { type Lsn } from '../../core/postgres/lsn';
 import { hasReached, positionAt } from '../../core/postgres/position';
 import { type ControlData } from '../../core/protocol';
 import { type Upstream } from '../../core/replication/types';
-import { readManualPromotion, type ManualPromotion } from '../archive/manual-timeline';
+import { readManualPromotion, type ManualPromotion } from '../manual-runs/manual-timeline';
 import { isWalEmptied } from '../archive/remaining-wal';
 import { type InstanceAction } from '../next-action/action';
 import { type ActionDependencies } from '../action-context';
@@ -32,7 +32,11 @@ import { hasBackupLabel } from '../postgres/data-directory';
 import { dataDirectory, recordWalMismatchLsn, readVolumeMarkers } from '../volume/volume';
 import { findLostWal, isCrashedPrimary } from './lost-wal';
 import { applyComparisonResult, getRejoinState, type UpstreamComparison } from './rejoin-method';
-import { findWalMismatchBeforeLsn, type UpstreamContext } from './stray-wal';
+import {
+  findWalMismatchBeforeLsn,
+  isWalConfirmedBeforeLsn,
+  type UpstreamContext,
+} from './stray-wal';
 import { recordLosslessRejoin } from './lossless';
 
 /** The WAL of the stopped local server. */
@@ -87,7 +91,10 @@ export async function compareWalWithUpstream(
     const entry = timelineInfo.history.find(
       ({ timeline, endLsn }) => timeline === fork.timeline && endLsn === fork.endLsn,
     );
-    return { kind: 'diverged', fork: entry ?? fork };
+    const hasGap = timelineInfo.history.some(
+      (each) => each.hasGap === true && each.timeline >= fork.timeline,
+    );
+    return { kind: 'diverged', fork: entry ?? fork, ...(hasGap && { hasGap }) };
   } else await recordLosslessRejoin(context);
   const segment = MISSING_SEGMENT.exec(replicationError ?? '')?.[1];
   if (segment === undefined || (await upstreamHasSegment(upstream, secrets.replication, segment))) {
@@ -110,7 +117,7 @@ async function acceptHarmlessRun(
   const { endLsn } = own.control;
   if (!hasReached(shared, positionAt(own, endLsn), { diverged: false, unknown: false })) return;
   const wal = await getWalDirectory(context);
-  if ((await findWalMismatchBeforeLsn(endLsn, { ...own, wal }, upstreamContext)) !== null) return;
+  if (!(await isWalConfirmedBeforeLsn(endLsn, { ...own, wal }, upstreamContext))) return;
   await context.archive.manualPromotions.expectRole('standby');
   await context.postgres.inspect();
 }

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { positionAt } from '../../core/postgres/position';
 import { type ForkPoint, type TimelineHistory } from '../../core/replication/timelines';
 import { type ActionDependencies } from '../action-context';
-import { readManualPromotion } from '../archive/manual-timeline';
+import { readManualPromotion } from '../manual-runs/manual-timeline';
 import { refillEmptiedWal } from '../archive/remaining-wal';
 import { readLocalWalState, createWalDumpSource } from './compare';
 import { saveDivergedWal } from './diverged-wal';

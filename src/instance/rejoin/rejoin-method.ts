@@ -12,8 +12,8 @@ import { type Upstream } from '../../core/replication/types';
 export type UpstreamComparison =
   /** The upstream has all of the local WAL. */
   | { readonly kind: 'aligned' }
-  /** The local WAL continues past the timeline fork. */
-  | { readonly kind: 'diverged'; readonly fork: ForkPoint }
+  /** The local WAL continues past the timeline fork. The upstream's may have a gap since then. */
+  | { readonly kind: 'diverged'; readonly fork: ForkPoint; readonly hasGap?: true }
   /** The server replayed WAL on the common timeline that the upstream never wrote. */
   | { readonly kind: 'stray'; readonly fromLsn: Lsn }
   /** The server needs WAL that the upstream has already removed. */
@@ -143,7 +143,10 @@ function findStartObstacle({
 
 function findRewindObstacle({ isRewindInterrupted, comparison }: RejoinContext): string | null {
   if (isRewindInterrupted) return 'an interrupted rewind cannot be retried';
-  return comparison.kind === 'diverged' ? null : 'pg_rewind can only repair a timeline divergence';
+  if (comparison.kind !== 'diverged') return 'pg_rewind can only repair a timeline divergence';
+  return comparison.hasGap === true
+    ? "a rewind would have to replay across a gap in the upstream's WAL"
+    : null;
 }
 
 /**

@@ -34,7 +34,7 @@ import {
   clearRewindMarker,
 } from '../volume/volume';
 import { compareWalWithUpstream } from './compare';
-import { prepareManualWalRemoval } from './manual-wal';
+import { prepareManualWalRemoval } from '../manual-runs/manual-wal';
 import { preserveDivergedWal } from './preserve-wal';
 import { getRejoinState } from './rejoin-method';
 import { measureDirectorySize, requireDataVolumeSpace } from './disk-space';
@@ -75,7 +75,7 @@ export async function rewindToUpstream(
     // was pending.
     const comparison = await compareWalWithUpstream(context, upstream, null, signal);
     state.set({ rejoin: { ...getRejoinState(state.values.rejoin, upstream), comparison } });
-    if (comparison.kind !== 'diverged') return;
+    if (comparison.kind !== 'diverged' || comparison.hasGap === true) return;
     await preserveDivergedWal(context, comparison.fork, signal);
     await requireWalForRewind(context, comparison.fork, signal);
     await requireSpaceToRewind(context, upstream);

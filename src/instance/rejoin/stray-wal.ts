@@ -45,6 +45,19 @@ export async function findWalMismatchBeforeLsn(
   return page === null ? null : await findWalMismatchInPage(page, lsn, own, upstreamContext);
 }
 
+/** Unlike `findWalMismatchBeforeLsn`, this does not accept a page that cannot be compared. */
+export async function isWalConfirmedBeforeLsn(
+  lsn: Lsn,
+  own: StandbyWalState,
+  upstreamContext: UpstreamContext,
+): Promise<boolean> {
+  const page = await readLastWalPage(own.wal, own.timeline, lsn);
+  const upstreamPage = page && (await readUpstreamPage(page, own, upstreamContext));
+  return (
+    page !== null && upstreamPage !== null && comparePages(page, lsn, own, upstreamPage) === null
+  );
+}
+
 /**
  * Compares a saved copy of a replayed WAL page with the upstream, and returns the first LSN that
  * differs.
@@ -55,20 +68,27 @@ export async function findWalMismatchInPage(
   own: StandbyWalState,
   upstreamContext: UpstreamContext,
 ): Promise<Lsn | null> {
-  const { wal, timeline } = own;
-  const startLsn = positionOf(page, wal);
-  const length = along(own).bytesBetween(startLsn, lsn);
-  const bytes = page.bytes.subarray(0, Math.min(length, page.bytes.length));
   const upstreamPage = await readUpstreamPage(page, own, upstreamContext);
-  const divergenceLsn =
-    upstreamPage === null ? null : findWalDivergence({ timeline, startLsn, bytes }, upstreamPage);
+  if (upstreamPage === null) return null;
+  const divergenceLsn = comparePages(page, lsn, own, upstreamPage);
   // Ignore differences past the end of the upstream's WAL, because the upstream itself may have
   // lost WAL.
-  return divergenceLsn !== null &&
-    upstreamPage !== null &&
-    hasWritten(upstreamPage, positionAt(own, divergenceLsn))
+  return divergenceLsn !== null && hasWritten(upstreamPage, positionAt(own, divergenceLsn))
     ? divergenceLsn
     : null;
+}
+
+/** Returns the first LSN before `lsn` at which the pages differ, or null. */
+function comparePages(
+  page: WalSegmentSlice,
+  lsn: Lsn,
+  own: StandbyWalState,
+  upstreamPage: UpstreamWalBytes,
+): Lsn | null {
+  const startLsn = positionOf(page, own.wal);
+  const length = along(own).bytesBetween(startLsn, lsn);
+  const bytes = page.bytes.subarray(0, Math.min(length, page.bytes.length));
+  return findWalDivergence({ timeline: own.timeline, startLsn, bytes }, upstreamPage);
 }
 
 /**

@@ -23,7 +23,13 @@ import { findBackupFolder } from '../checks/retention';
 import { claimsWritable } from '../checks/writable';
 import { Difference, WAIT, type Life } from '../life';
 import { CLUSTER, LIST_BUCKET_EVERY_MS } from '../place/place';
-import { forceUnseen, promoteByHand, promoteUnseen, startByHand } from './manual-promotions';
+import {
+  forceStarted,
+  forceUnseen,
+  promoteByHand,
+  promoteUnseen,
+  startByHand,
+} from './manual-promotions';
 import { mark, untilEverywhere } from './marks';
 import { ordinarily, type Verb } from './verb';
 import { restorableUntilMs } from '../checks/off-site-claims';
@@ -314,6 +320,7 @@ export const DAMAGING: Readonly<Record<string, Verb>> = {
   'promote-by-hand': { weight: ordinarily(2), act: promoteByHand },
   'promote-unseen': { weight: ordinarily(2), act: promoteUnseen },
   'force-unseen': { weight: ordinarily(1), act: forceUnseen },
+  'force-started': { weight: ordinarily(1), act: forceStarted },
   'start-by-hand': { weight: ordinarily(1), act: startByHand },
   'kill-writing': { weight: ordinarily(2), act: killWhileWriting },
   'damage-wal': { weight: ordinarily(3), act: damageWal },

@@ -1,11 +1,14 @@
 /** Steps in which a standby is promoted without pgswarm. */
 import { errorMessage } from '../../../src/core/errors';
+import { compareLsn } from '../../../src/core/postgres/lsn';
 import { timelineHistoryFileName } from '../../../src/core/replication/timelines';
 import { type ClusterStatus } from '../../../src/core/status';
 import { type Random } from '../../sim/kernel/random';
+import { windowOf } from '../checks/offers';
 import { Difference, type Life } from '../life';
 import { CLUSTER } from '../place/place';
 import { isWell, KEPT, untilWell } from '../settle';
+import { backUp } from './backups';
 import { mark, untilEverywhere } from './marks';
 
 const isStreaming = ({ servers }: ClusterStatus, server: string): boolean =>
@@ -165,33 +168,45 @@ export async function forceUnseen(life: Life, random: Random): Promise<void> {
   } else await switchTo(life, other);
   await life.until('the former primary to follow', (status) => isStreaming(status, primary));
   await life.sql('postgres', "select pg_logical_emit_message(false, 'life', ''), pg_switch_wal()");
+  await forceAlone(life, server, async () => await Promise.resolve(restart()));
+}
+
+/**
+ * Takes all other servers down, and forces the promotion of a server that has run without pgswarm. The others
+ * return afterwards. The recovery window may then have a gap, but must reach the present again unaided.
+ */
+async function forceAlone(
+  life: Life,
+  server: string,
+  bringBack: () => Promise<unknown>,
+): Promise<void> {
+  const { place, primary } = life;
   await place.sessions.close();
-  const restarts = [await place.swarm.takeDown(primary), await place.swarm.takeDown(other)];
-  const sinceMs = performance.now();
-  restart();
-  await life.until(
-    'only the standby to report',
-    (status) =>
-      !isRunning(status, other) &&
-      place.reportsSince(sinceMs).some((report) => report.server === server),
-  );
-  const { code, text } = await life.attempt(
-    'promote',
-    CLUSTER,
-    server,
-    '--yes',
-    ...FORCED,
-    '--wait',
-    '30',
-  );
-  life.say(text);
-  if (code !== 0 && !text.includes('promoted by hand')) {
-    throw new Difference(`the promotion failed for another reason:\n${text}`);
+  const restarts = [];
+  for (const name of life.wanted.servers.filter((each) => each !== server)) {
+    restarts.push(await place.swarm.takeDown(name));
   }
+  await life.until('the primary to fail', (status) => !isRunning(status, primary));
+  const sinceMs = performance.now();
+  await bringBack();
+  await life.until('the standby to report its manual run', () =>
+    place
+      .reportsSince(sinceMs)
+      .some((each) => each.server === server && 'manualTimeline' in each.postgres),
+  );
+  const hasBackup = windowOf(life, server)?.points != null;
+  await switchTo(life, server, ...FORCED);
+  life.model = { ...life.model, isDamaged: true };
   for (const each of restarts) each();
   await life.until('every server to run', (status) => isWell(status, life.wanted.servers));
-  // A restore in place reads the primary's archive.
-  if (life.primary !== other) await switchTo(life, other);
+  const { lsn } = await mark(life);
+  if (!hasBackup) return;
+  await life.until('the recovery window to reach the present', ({ timeline }) => {
+    const window = windowOf(life, server);
+    return (
+      window?.timeline === timeline && compareLsn(window.points?.latest.lsn ?? '0/0', lsn) >= 0
+    );
+  });
 }
 
 const START = '"$1/pg_ctl" -D "$0" -l /dev/shm/by-hand.log -w start';
@@ -210,14 +225,13 @@ const RUN_AS_BOTH = [
   ...RUN_AS_STANDBY,
 ];
 
-/**
- * A fenced standby runs without `standby.signal`, and thus writes WAL of its own on the cluster's timeline.
- * The file may be put back, and the container may be replaced before the server is unfenced.
- */
-export async function startByHand(life: Life, random: Random): Promise<void> {
+/** Fences a standby and runs the shell commands on it. Returns a function that reads its directory's inode. */
+async function runWhileFenced(
+  life: Life,
+  server: string,
+  commands: readonly string[],
+): Promise<() => Promise<string>> {
   const { place } = life;
-  const server = random.pick(life.standbys);
-  const [isPutBack, isReplaced] = [random.chance(0.5), random.chance(0.5)];
   await life.until('the standby to stream', (status) => isStreaming(status, server));
   const [settings] = await place.probes.query(
     server,
@@ -232,22 +246,57 @@ export async function startByHand(life: Life, random: Random): Promise<void> {
       .reportsSince(sinceMs)
       .some((each) => each.server === server && each.postgres.state === 'stopped'),
   );
-  const scripts = isPutBack ? [RUN_AS_PRIMARY, RUN_AS_BOTH, RUN_AS_STANDBY] : [RUN_AS_PRIMARY];
-  const commands = random.pick(scripts);
-  const script = [...commands, ...(isPutBack ? [PUT_BACK] : [])].join(' && ');
-  life.say(`running on ${server}${isReplaced ? ', and replacing its container' : ''}: ${script}`);
+  const script = commands.join(' && ');
+  life.say(`running on ${server}: ${script}`);
   const values = ['directory', 'programs', 'sockets', 'port'].map((name) =>
     String(settings![name]),
   );
-  const readInode = (): Promise<string> =>
-    place.swarm.container(server).run('stat', '-c', '%i', values[0]!);
-  const inode = await readInode();
   await place.swarm.container(server).run('sh', '-c', script, ...values);
-  if (isReplaced) (await place.swarm.takeDown(server))();
+  return async () => await place.swarm.container(server).run('stat', '-c', '%i', values[0]!);
+}
+
+/**
+ * A fenced standby runs without `standby.signal`, and thus writes WAL of its own on the cluster's timeline.
+ * The file may be put back, and the container may be replaced before the server is unfenced.
+ */
+export async function startByHand(life: Life, random: Random): Promise<void> {
+  const server = random.pick(life.standbys);
+  const [isPutBack, isReplaced] = [random.chance(0.5), random.chance(0.5)];
+  const scripts = isPutBack ? [RUN_AS_PRIMARY, RUN_AS_BOTH, RUN_AS_STANDBY] : [RUN_AS_PRIMARY];
+  const commands = random.pick(scripts);
+  const readInode = await runWhileFenced(life, server, [
+    ...commands,
+    ...(isPutBack ? [PUT_BACK] : []),
+  ]);
+  const inode = await readInode();
+  if (isReplaced) {
+    life.say(`replacing the container of ${server}`);
+    (await life.place.swarm.takeDown(server))();
+  }
   await mark(life);
   await life.type('unfence', CLUSTER, server);
   await life.until('the standby to return', (status) => isStreaming(status, server));
   if (commands === RUN_AS_STANDBY && (await readInode()) !== inode) {
     throw new Difference(`${server} was recloned after a harmless run`);
   }
+}
+
+/**
+ * Like `startByHand`, but the others are down when the server is unfenced, and its promotion is forced. Both
+ * sides have filled the same segments meanwhile, and the cluster may have taken a backup in them.
+ */
+export async function forceStarted(life: Life, random: Random): Promise<void> {
+  const server = random.pick(life.standbys);
+  await untilEverywhere(life, await mark(life));
+  const fill = `"$1/psql" -h "$2" -p "$3" -c "${FILL_SEGMENTS.replaceAll('$', String.raw`\$`)}"`;
+  await runWhileFenced(life, server, [
+    'rm "$0/standby.signal"',
+    START,
+    fill,
+    random.pick([STOP, `${STOP} -m immediate`]),
+    ...(random.chance(0.5) ? [PUT_BACK] : []),
+  ]);
+  await life.sql('postgres', FILL_SEGMENTS);
+  if (random.chance(0.5)) await backUp(life, '--server', life.primary);
+  await forceAlone(life, server, async () => await life.type('unfence', CLUSTER, server));
 }

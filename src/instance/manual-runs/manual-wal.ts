@@ -6,7 +6,7 @@ import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { parseWalFileName } from '../../core/archive/wal-files';
-import { readManualTimeline } from '../archive/manual-timeline';
+import { readManualTimeline } from './manual-timeline';
 
 /**
  * Returns a function that removes the files of a manual timeline. It spares those that have been

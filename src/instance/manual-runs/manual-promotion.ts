@@ -18,7 +18,7 @@ import {
   recordManualPromotion,
   type ManualPromotion,
 } from './manual-timeline';
-import { findNewestWalTimeline } from './remaining-wal';
+import { findNewestWalTimeline } from '../archive/remaining-wal';
 import {
   readStandbyRecord,
   removeStandbyRecord,
