@@ -24,7 +24,7 @@ async function backup(life: Life, random: Random): Promise<void> {
   await backUp(life, ...method, ...on);
 }
 
-export async function backUp(life: Life, ...options: readonly string[]): Promise<string> {
+async function backUp(life: Life, ...options: readonly string[]): Promise<string> {
   await life.until('any automatic backup', ({ backupUnderWay }) => backupUnderWay === null);
   const text = await life.type('backup', CLUSTER, ...options, ...WAIT);
   const taken = life.place.status()?.backups.find(({ id }) => text.includes(`Backup ${id}`));

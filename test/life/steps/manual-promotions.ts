@@ -5,10 +5,9 @@ import { timelineHistoryFileName } from '../../../src/core/replication/timelines
 import { type ClusterStatus } from '../../../src/core/status';
 import { type Random } from '../../sim/kernel/random';
 import { windowOf } from '../checks/offers';
-import { Difference, type Life } from '../life';
+import { Difference, WAIT, type Life } from '../life';
 import { CLUSTER } from '../place/place';
 import { isWell, KEPT, untilWell } from '../settle';
-import { backUp } from './backups';
 import { mark, untilEverywhere } from './marks';
 
 const isStreaming = ({ servers }: ClusterStatus, server: string): boolean =>
@@ -168,18 +167,14 @@ export async function forceUnseen(life: Life, random: Random): Promise<void> {
   } else await switchTo(life, other);
   await life.until('the former primary to follow', (status) => isStreaming(status, primary));
   await life.sql('postgres', "select pg_logical_emit_message(false, 'life', ''), pg_switch_wal()");
-  await forceAlone(life, server, async () => await Promise.resolve(restart()));
+  await forceAlone(life, server, restart);
 }
 
 /**
  * Takes all other servers down, and forces the promotion of a server that has run without pgswarm. The others
  * return afterwards. The recovery window may then have a gap, but must reach the present again unaided.
  */
-async function forceAlone(
-  life: Life,
-  server: string,
-  bringBack: () => Promise<unknown>,
-): Promise<void> {
+async function forceAlone(life: Life, server: string, bringBack: () => unknown): Promise<void> {
   const { place, primary } = life;
   await place.sessions.close();
   const restarts = [];
@@ -297,6 +292,9 @@ export async function forceStarted(life: Life, random: Random): Promise<void> {
     ...(random.chance(0.5) ? [PUT_BACK] : []),
   ]);
   await life.sql('postgres', FILL_SEGMENTS);
-  if (random.chance(0.5)) await backUp(life, '--server', life.primary);
+  if (random.chance(0.5)) {
+    await life.until('any automatic backup', ({ backupUnderWay }) => backupUnderWay === null);
+    await life.type('backup', CLUSTER, '--server', life.primary, ...WAIT);
+  }
   await forceAlone(life, server, async () => await life.type('unfence', CLUSTER, server));
 }
