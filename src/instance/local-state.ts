@@ -72,6 +72,7 @@ interface LocalStateValues {
    */
   readonly heldBack: readonly string[];
   readonly lacksPrimaryLimits: boolean;
+  readonly timelineBeforeGap: number;
   /** The configuration that prevented PostgreSQL from starting, and the resulting error. */
   readonly refused: {
     readonly text: string;
@@ -223,6 +224,7 @@ export class LocalState {
       settingsApplied: null,
       heldBack: [],
       lacksPrimaryLimits: false,
+      timelineBeforeGap: 0,
       refused: null,
       rolesEnsured: null,
       isPasswordChanged: null,
@@ -344,6 +346,7 @@ export class LocalState {
       upstream,
       isDetached: this.#values.isDetached,
       lacksPrimaryLimits: this.#values.lacksPrimaryLimits,
+      timelineBeforeGap: this.#values.timelineBeforeGap,
       isPreparedForSwitchover: this.#values.isPreparedForSwitchover,
       hasSettings: this.#matchesAssignedSettings(this.#values.settingsApplied),
       hasRoles: this.#hasAssignedRoles(),

@@ -130,7 +130,7 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
     } else {
       const { assignment } = context.state.values;
       if (assignment?.task.kind === 'primary' && assignment.task.hasAmbiguousWal === true) {
-        await takeOverManualRun(context, assignment.task);
+        await takeOverManualRun(context, assignment.task, signal);
         await noteTerm(context, assignment.term);
       }
       await requireWrittenWal(context, signal);

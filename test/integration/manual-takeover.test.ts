@@ -1,5 +1,8 @@
 /** The WAL of pg2 has the same names as the cluster's, but different contents. */
 import { expect } from 'chai';
+import { compareLsn } from '../../src/core/postgres/lsn';
+import { primaryWith } from './support/assignments';
+import { eventually } from './support/local-cluster';
 import { PROMOTE_AND_COMMIT, runInDataDirectory, withCluster } from './support/manual-runs';
 
 const INTERRUPTIONS = {
@@ -7,7 +10,6 @@ const INTERRUPTIONS = {
   // pg_resetwal updates the control file before it writes the new segment.
   'after a crash within pg_resetwal': `echo "1 $(cut -f 2 pg_wal/00000002.history)" > pgswarm-manual-promotion
     postgres --single template0 < /dev/null 2>&1
-    rm pg_wal/00000002.history
     pg_resetwal -l 000000030000000000000000 .
     rm pg_wal/000000030*`,
 };
@@ -20,6 +22,7 @@ describe('the forced promotion of a standby whose timeline ID the cluster has us
       await withCluster(this, async (servers) => {
         const pg2 = servers.at('pg2');
         await servers.write(10);
+        await pg2.sql("select pg_create_physical_replication_slot('before_gap', true)");
         await servers.leader.stopFor('pg2', 'pg1');
         await pg2.sql(PROMOTE_AND_COMMIT);
         await servers.stop('pg2');
@@ -34,6 +37,9 @@ describe('the forced promotion of a standby whose timeline ID the cluster has us
         expect(runInDataDirectory(pg2, 'cat pg_wal/*.history')).to.match(
           /^# This timeline ID is reserved.*\n1\t\S+\tpgswarm: WAL gap after a manual promotion\n$/,
         );
+        expect(
+          await pg2.sql("select count(*) from pg_replication_slots where slot_name = 'before_gap'"),
+        ).to.equal('0');
         await servers.write(1);
         for (const name of ['pg1', 'pg3'] as const) {
           await servers.follow(name);
@@ -45,6 +51,68 @@ describe('the forced promotion of a standby whose timeline ID the cluster has us
       });
     });
   }
+});
+
+describe('the forced promotion of a crashed standby that was started by hand', function () {
+  this.timeout(300_000);
+
+  it("reports the primary's later commits as lost", async function () {
+    await withCluster(this, async (servers) => {
+      const [pg1, pg2] = [servers.at('pg1'), servers.at('pg2')];
+      await servers.write(10);
+      await servers.expectSameRows('pg2');
+      const lsn = await pg1.sql('select pg_current_wal_flush_lsn()');
+      await eventually(() => {
+        const noted = runInDataDirectory(pg2, 'cut -d " " -f 3 pgswarm-standby').trim();
+        return noted.includes('/') && compareLsn(noted, lsn) >= 0;
+      });
+      await pg2.die();
+      for (const rows of [1, 2, 3]) await servers.write(rows);
+      await servers.stop('pg1');
+      runInDataDirectory(
+        pg2,
+        'rm -f postmaster.pid standby.signal; echo "select pg_switch_wal()" | postgres --single template0 2>&1',
+      );
+      await pg2.start();
+      await servers.stop('pg2');
+
+      await servers.promote('pg2', { forkAbove: 1, hasAmbiguousWal: true });
+      await servers.follow('pg1');
+      expect(servers.leader.last('pg1')?.divergence).to.include({ transactions: 3 });
+      await servers.expectSameRows('pg1');
+      expect(await pg1.sql('select count(*) from numbers')).to.equal('10');
+    });
+  });
+
+  it('is refused if its data files are ahead of its readable WAL', async function () {
+    await withCluster(this, async (servers) => {
+      const [pg1, pg2] = [servers.at('pg1'), servers.at('pg2')];
+      await servers.write(10);
+      await pg1.sql('select pg_switch_wal()');
+      await servers.write(10);
+      const segment = await pg1.sql('select pg_walfile_name(pg_current_wal_insert_lsn())');
+      await pg1.sql('select pg_switch_wal()');
+      await servers.write(10);
+      await servers.expectSameRows('pg2');
+      await servers.stop('pg2');
+      await pg2.die();
+      runInDataDirectory(
+        pg2,
+        `rm pg_wal/${segment}; echo '1 0/1000000 unverified' > pgswarm-manual-promotion`,
+      );
+      await pg2.start();
+      await servers.stop('pg2');
+
+      servers.leader.nextTerm();
+      servers.leader.assign('pg2', primaryWith({ forkAbove: 1, hasAmbiguousWal: true }));
+      const { report } = await servers.until(
+        'pg2',
+        ({ problem, postgres }) => problem !== null || postgres.state === 'primary',
+      );
+      expect(report.problem?.message).to.include('so the data would be inconsistent');
+      expect(await pg2.controlData()).to.include('shut down in recovery');
+    });
+  });
 });
 
 describe('a stopped standby with WAL that its primary lacks', function () {

@@ -12,6 +12,7 @@ import { type ControlData, type Report } from '../../src/core/protocol';
 import { type ClusterView } from '../../src/core/situation';
 import { type ClusterState } from '../../src/core/state';
 import { beginFailover } from '../../src/core/transitions/roles';
+import { findManualFork } from '../../src/instance/manual-runs/manual-timeline';
 import { running, stoppedReport, withReport } from '../support/world';
 
 const LSN = '0/3000000';
@@ -94,4 +95,21 @@ describe('a stopped standby that was promoted by hand', () => {
     const pending = buildPendingPromotion(view, view.state.change!, { timeline: 1, lsn: LSN });
     expect(pending.reservedTimeline).to.equal(2);
   });
+});
+
+describe('the fork point of a manual run', () => {
+  const history = [{ timeline: 1, endLsn: '0/5000000' }];
+  const control = { timeline: 1, checkpointLsn: '0/4000028' };
+  const CASES = [
+    ['the noted position', { timeline: 2, fromLsn: '0/6000000' }, history, [2, '0/6000000']],
+    ['on the timeline of that position', { timeline: 2, fromLsn: LSN }, history, [1, LSN]],
+    ['the switch point of a promotion', { timeline: 2 }, history, [1, '0/5000000']],
+    ['the restartpoint before an unfinished promotion', { timeline: 2 }, [], [1, '0/4000028']],
+    ["never the manual run's own checkpoint", { timeline: 1 }, [], [1, '0/1']],
+  ] as const;
+  for (const [title, manual, entries, [timeline, lsn]] of CASES) {
+    it(`is ${title}`, () => {
+      expect(findManualFork(manual, entries, control)).to.deep.equal({ timeline, lsn });
+    });
+  }
 });

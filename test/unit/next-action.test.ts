@@ -573,6 +573,11 @@ const rows: readonly Row[] = [
     action: { kind: 'compare', upstream: UPSTREAM, replicationError: 'forked off' },
   },
   {
+    name: "a standby before a gap in the primary's WAL is compared without an error",
+    facts: { task: standby, postgres: runsStandby, timelineBeforeGap: 1 },
+    action: { kind: 'compare', upstream: UPSTREAM, replicationError: null },
+  },
+  {
     name: 'a standby that never becomes consistent is compared while it starts',
     facts: {
       task: standby,

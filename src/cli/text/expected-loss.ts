@@ -26,7 +26,7 @@ export function describeExpectedDataLoss(view: ClusterView, target: ServerView):
         `Every transaction on ${primary} that ${target.name} has not received will be lost.`,
         ...(hasAmbiguousWal(target, findLastUsedTimeline(view))
           ? [
-              `${target.name} has run without pgswarm. It keeps its data, but its WAL cannot be archived. The recovery window will have a gap, and the other servers will be recloned.`,
+              `${target.name} has run without pgswarm. It keeps its data, but its WAL cannot be archived. The recovery window will have a gap, the other servers will be recloned, and its replication slots will be dropped.`,
             ]
           : []),
       ];

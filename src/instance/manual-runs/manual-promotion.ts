@@ -11,6 +11,7 @@ import { removeFileDurably } from '../../adapters/postgres/durable-files';
 import { errorMessage } from '../../core/errors';
 import { hasReached, positionAt } from '../../core/postgres/position';
 import { type ControlData } from '../../core/protocol';
+import { type WalPosition } from '../../core/replication/types';
 import { hasBackupLabel, hasStandbySignal } from '../postgres/data-directory';
 import {
   manualPromotionMarkerPath,
@@ -109,9 +110,21 @@ export class ManualPromotionGuard {
       const found = record && (await this.#find(record, () => Promise.resolve(control), hasSignal));
       // The record is missing after a failed promotion, or if an earlier release has run the standby.
       if (found === null && hasSignal && isInRecovery(control)) {
-        await this.#notePosition(record, control);
+        await this.#write(record, {
+          position: { timeline: control.timeline, lsn: control.endLsn },
+          isStopped: control.clusterState === 'shut down in recovery',
+        });
       }
       return found;
+    });
+  }
+
+  /** Notes how far the running standby has come, because a crash leaves no such record. */
+  async noteReplayed(position: WalPosition): Promise<void> {
+    await this.#serialize(async () => {
+      if (!(await hasStandbySignal(this.#directory))) return;
+      const record = await readStandbyRecord(this.#directory);
+      if (record?.isStopped === false) await this.#write(record, { position, isStopped: false });
     });
   }
 
@@ -135,15 +148,8 @@ export class ManualPromotionGuard {
     return found;
   }
 
-  /** A full or read-only volume must not prevent the inspection. */
-  async #notePosition(
-    record: StandbyRecord | null,
-    { timeline, endLsn: lsn, clusterState }: ControlData,
-  ): Promise<void> {
-    const next = {
-      position: { timeline, lsn },
-      isStopped: clusterState === 'shut down in recovery',
-    };
+  /** A full or read-only volume must not prevent an inspection. */
+  async #write(record: StandbyRecord | null, next: StandbyRecord): Promise<void> {
     if (isDeepStrictEqual(record, next)) return;
     await writeStandbyRecord(this.#directory, next).catch((error: unknown) => {
       this.#options.log.warn("Could not record the standby's position", {

@@ -11,7 +11,7 @@ import { readVolumeMarkers } from '../volume/volume';
 export const STANDBY_RECORD_FILE = 'pgswarm-standby';
 
 export interface StandbyRecord {
-  /** Where the stopped standby was last seen in recovery, or null if it has not been yet. */
+  /** Where the standby was last seen in recovery, or null if it has not been yet. */
   readonly position: WalPosition | null;
   /** Whether the standby shut down cleanly at `position`, and pgswarm has not started it since. */
   readonly isStopped: boolean;

@@ -40,6 +40,8 @@ export interface LocalServerState extends LeasePermissions {
   readonly isDetached: boolean;
   /** Replay needs a limit, such as `max_connections`, above both the running and the declared value. */
   readonly lacksPrimaryLimits?: boolean;
+  /** The last timeline in the primary's history that is followed by a gap in the WAL, or zero. */
+  readonly timelineBeforeGap?: number;
   /** The server is prepared for a switchover. */
   readonly isPreparedForSwitchover: boolean;
   /** The settings of the current assignment have been applied. */

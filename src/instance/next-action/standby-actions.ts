@@ -182,10 +182,14 @@ export const PERMANENT_STREAMING_FAILURES: readonly Reason[] = [
  * because the operator redirects them to the primary if their upstream cannot serve them.
  */
 function planDivergenceCheck(
-  { streamProblem }: LocalServerState,
+  { postgres, streamProblem, timelineBeforeGap = 0 }: LocalServerState,
   upstream: Upstream,
 ): readonly InstanceAction[] {
   if (upstream.through !== undefined) return [];
+  // A standby that replicates from the archive would wait at the gap without an error.
+  if (postgres.state === 'standby' && postgres.timeline <= timelineBeforeGap) {
+    return [{ kind: 'compare', upstream, replicationError: null }];
+  }
   if (streamProblem === null || !PERMANENT_STREAMING_FAILURES.includes(streamProblem.reason)) {
     return [];
   }

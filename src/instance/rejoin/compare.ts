@@ -85,17 +85,18 @@ export async function compareWalWithUpstream(
   await acceptHarmlessRun(context, own, upstreamContext);
   const strayLsn = await findAndRecordWalMismatch(context, own, upstreamContext);
   if (strayLsn !== null) return { kind: 'stray', fromLsn: strayLsn };
+  const hasGap =
+    fork !== 'endless' &&
+    timelineInfo.history.some((each) => each.hasGap === true && each.timeline >= fork.timeline);
   if (fork === 'endless') assertNotAhead(own, timelineInfo, upstream);
   else if (await extendsPastFork(context, own, fork, signal)) {
     // The upstream's own entry also tells whether a restore has caused the fork.
     const entry = timelineInfo.history.find(
       ({ timeline, endLsn }) => timeline === fork.timeline && endLsn === fork.endLsn,
     );
-    const hasGap = timelineInfo.history.some(
-      (each) => each.hasGap === true && each.timeline >= fork.timeline,
-    );
     return { kind: 'diverged', fork: entry ?? fork, ...(hasGap && { hasGap }) };
   } else await recordLosslessRejoin(context);
+  if (hasGap) return { kind: 'outrun', segment: null };
   const segment = MISSING_SEGMENT.exec(replicationError ?? '')?.[1];
   if (segment === undefined || (await upstreamHasSegment(upstream, secrets.replication, segment))) {
     return { kind: 'aligned' };

@@ -16,8 +16,8 @@ export type UpstreamComparison =
   | { readonly kind: 'diverged'; readonly fork: ForkPoint; readonly hasGap?: true }
   /** The server replayed WAL on the common timeline that the upstream never wrote. */
   | { readonly kind: 'stray'; readonly fromLsn: Lsn }
-  /** The server needs WAL that the upstream has already removed. */
-  | { readonly kind: 'outrun'; readonly segment: string };
+  /** The server needs WAL that the upstream has already removed. `segment` is null for a gap. */
+  | { readonly kind: 'outrun'; readonly segment: string | null };
 
 /** The state of an attempt to rejoin one upstream. */
 export interface RejoinState {
@@ -137,7 +137,9 @@ function findStartObstacle({
     case 'stray':
       return `this server has replayed WAL that ${upstream} never wrote, starting at ${comparison.fromLsn}`;
     case 'outrun':
-      return `${upstream} has already removed WAL segment ${comparison.segment}`;
+      return comparison.segment === null
+        ? `the WAL of ${upstream} has a gap after this server's position`
+        : `${upstream} has already removed WAL segment ${comparison.segment}`;
   }
 }
 

@@ -12,6 +12,7 @@ import { type LocalState } from '../local-state';
 import { DeclaredObjectsReconciler } from '../postgres/declared-objects-reconciler';
 import { holdSubscriptions, LogicalReplicationReconciler } from '../postgres/logical-reconciler';
 import { DiskSpaceMonitor } from '../volume/disk-space-monitor';
+import { StandbyMonitor } from '../manual-runs/standby-monitor';
 import { ParameterLimitsMonitor } from '../postgres/limits-monitor';
 import { WalConsistencyMonitor } from '../postgres/wal-consistency-monitor';
 import { allowSuperuserLogins } from '../postgres/configuration';
@@ -152,7 +153,7 @@ function reportRoutes(
 
 /** Creates the workers that inspect the databases and reconcile the declared objects. */
 export function createDatabaseWorkers(
-  { environment, keys: secrets, machine, log }: Dependencies,
+  { archive, environment, keys: secrets, machine, log }: Dependencies,
   postgres: LocalPostgres,
   state: LocalState,
 ): readonly Worker[] {
@@ -161,6 +162,7 @@ export function createDatabaseWorkers(
   return [
     new DatabaseInspector({ state, postgres, address: machine, directory, binDirectory, log }),
     new ParameterLimitsMonitor({ state, postgres, machine, directory, binDirectory }),
+    new StandbyMonitor({ archive, postgres, state }),
     new DeclaredObjectsReconciler({ machine, secrets, secretsDirectory, state, postgres, log }),
     new LogicalReplicationReconciler({
       cluster,
