@@ -1,12 +1,14 @@
 /** Compares the spec in a file with the current spec to determine what `apply` would change. */
 import { statSync } from 'node:fs';
+import { describeOutdatedSource } from '../core/archive/warnings';
 import { describeSpecSource } from '../core/history';
 import { isSameSpec } from '../core/spec/compare';
 import { listSpecChangeImpacts, type SpecChangeImpact } from '../core/spec/change-impacts';
 import { hasErrors } from '../core/spec/findings';
-import { NO_CLUSTER_LABEL_VALUE, specRecordName } from '../core/names';
+import { isVolumeOfCluster, NO_CLUSTER_LABEL_VALUE, specRecordName } from '../core/names';
 import { type Spec, type SpecRecord } from '../core/spec/spec';
 import { listExistingClusters, withDataVersion } from '../operator/accept-spec';
+import { loadCluster } from './cluster';
 import { validateClusterFile, printFindings } from './documents';
 import { retryDuringElection } from './election';
 import { wrapText, type TextStyler } from './text/output';
@@ -50,7 +52,10 @@ export async function buildSpecProposal(
     store.read<SpecRecord>(specRecordName(spec.cluster)),
   );
   const { nodes } = swarm;
-  if (present === null) return { ...compare(null, buildSpecRecord(spec, document, ports)), nodes };
+  if (present === null) {
+    const consequences = await outdatedSourceWarnings(ports, spec, others);
+    return { ...compare(null, buildSpecRecord(spec, document, ports)), consequences, nodes };
+  }
   const record = present.value;
   const proposed = await retryDuringElection(ports, () =>
     withDataVersion(store, buildSpecRecord(spec, document, ports), record),
@@ -87,6 +92,22 @@ function staleFileWarnings(
   }
   const text = `${file} is older than the current spec, which came from ${describeSpecSource(source)} at ${appliedAt}. Applying the file may revert that change. Update your copy of the file, or use --if-generation to specify the generation to replace`;
   return [{ isFinal: false, text }];
+}
+
+/** Warns if a new cluster restores the end of an archive that is behind its own cluster. */
+async function outdatedSourceWarnings(
+  ports: CliPorts,
+  { bootstrap }: Spec,
+  clusters: readonly { readonly cluster: string }[],
+): Promise<readonly SpecChangeImpact[]> {
+  const { volume = '', target } = bootstrap?.restore ?? {};
+  const source = clusters.find(({ cluster }) => isVolumeOfCluster(volume, cluster));
+  if (source === undefined || target?.point.kind !== 'latest') return [];
+  const { view, operatorError } = await retryDuringElection(ports, () =>
+    loadCluster(ports, source.cluster),
+  );
+  const text = operatorError === null ? describeOutdatedSource(view, volume) : null;
+  return text === null ? [] : [{ isFinal: false, text }];
 }
 
 const buildSpecRecord = (spec: Spec, document: unknown, { now, user }: CliPorts): SpecRecord => ({

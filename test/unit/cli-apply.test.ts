@@ -9,6 +9,7 @@ import { runCli } from '../../src/cli/main';
 import { specRecordName } from '../../src/core/names';
 import { type SpecRecord } from '../../src/core/spec/spec';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
+import { running, withReport } from '../support/world';
 
 const text = (cluster: string, subnet: number): string => `
 apiVersion: pgswarm.dev/v1
@@ -77,6 +78,32 @@ describe('pgswarm apply with several files', () => {
     expect(unwrapped).to.match(/warning: .*mine\.yaml is older than the current spec/);
     utimesSync(hers, new Date(appliedMs + 60_000), new Date(appliedMs + 60_000));
     expect(await apply(hers)).not.to.include('older');
+  });
+
+  it('warns when a new cluster restores the end of an archive that is behind', async () => {
+    const planRestore = async (server: string, target: string): Promise<string> => {
+      const archive = {
+        last: null,
+        failure: null,
+        waiting: 1,
+        pausedLeftMs: null,
+        room: null,
+        window: null,
+      };
+      const swarm = await world(
+        withReport(running(), 'pg2', { archive: { ...archive, behindMs: 34_000 } }),
+      );
+      const restore = `  bootstrap: { restore: { from: orders, server: ${server}, target: { ${target} } } }`;
+      const output = recordingOutput();
+      const path = file('copy.yaml', `${text('copy', 209)}${restore}`);
+      expect(await runCli(['apply', path], portsOf(swarm, output)), output.text()).to.equal(0);
+      return output.text().replaceAll(/\s+/g, ' ');
+    };
+    expect(await planRestore('pg2', 'latest: true')).to.include(
+      'WAL archiving on pg2 of cluster orders is 34 s behind',
+    );
+    expect(await planRestore('pg1', 'latest: true')).not.to.include('may lack commits');
+    expect(await planRestore('pg2', 'immediate: true')).not.to.include('may lack commits');
   });
 
   it('applies no file if any file is invalid', async () => {

@@ -17,7 +17,7 @@ import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { describeExpectedDataLoss } from '../text/expected-loss';
 import { loadClusterWithReports } from '../operator/leader';
-import { buildArchiveWarnings } from '../../core/archive/promotion-warning';
+import { buildArchiveWarnings } from '../../core/archive/warnings';
 import { wrapText } from '../text/output';
 import { type CliPorts } from '../ports';
 import { assertHasPrimary, assertNoConflict, submitRequest } from '../submit-request';
