@@ -2,8 +2,13 @@
 import { expect } from 'chai';
 import { compareLsn } from '../../src/core/postgres/lsn';
 import { primaryWith } from './support/assignments';
-import { eventually } from './support/local-cluster';
-import { PROMOTE_AND_COMMIT, runInDataDirectory, withCluster } from './support/manual-runs';
+import { eventually, type LocalCluster } from './support/local-cluster';
+import {
+  type NAMES,
+  PROMOTE_AND_COMMIT,
+  runInDataDirectory,
+  withCluster,
+} from './support/manual-runs';
 
 const INTERRUPTIONS = {
   'without an interruption': ':',
@@ -53,6 +58,17 @@ describe('the forced promotion of a standby whose timeline ID the cluster has us
   }
 });
 
+const asPrimary = (statement: string): string =>
+  `rm -f postmaster.pid standby.signal; echo "${statement}" | postgres --single postgres 2>&1`;
+
+async function untilPositionIsNoted(servers: LocalCluster<(typeof NAMES)[number]>): Promise<void> {
+  const lsn = await servers.at(servers.primary).sql('select pg_current_wal_flush_lsn()');
+  await eventually(() => {
+    const noted = runInDataDirectory(servers.at('pg2'), 'cut -d " " -f 3 pgswarm-standby').trim();
+    return noted.includes('/') && compareLsn(noted, lsn) >= 0;
+  });
+}
+
 describe('the forced promotion of a crashed standby that was started by hand', function () {
   this.timeout(300_000);
 
@@ -60,19 +76,11 @@ describe('the forced promotion of a crashed standby that was started by hand', f
     await withCluster(this, async (servers) => {
       const [pg1, pg2] = [servers.at('pg1'), servers.at('pg2')];
       await servers.write(10);
-      await servers.expectSameRows('pg2');
-      const lsn = await pg1.sql('select pg_current_wal_flush_lsn()');
-      await eventually(() => {
-        const noted = runInDataDirectory(pg2, 'cut -d " " -f 3 pgswarm-standby').trim();
-        return noted.includes('/') && compareLsn(noted, lsn) >= 0;
-      });
+      await untilPositionIsNoted(servers);
       await pg2.die();
       for (const rows of [1, 2, 3]) await servers.write(rows);
       await servers.stop('pg1');
-      runInDataDirectory(
-        pg2,
-        'rm -f postmaster.pid standby.signal; echo "select pg_switch_wal()" | postgres --single template0 2>&1',
-      );
+      runInDataDirectory(pg2, asPrimary('select pg_switch_wal()'));
       await pg2.start();
       await servers.stop('pg2');
 
@@ -113,6 +121,48 @@ describe('the forced promotion of a crashed standby that was started by hand', f
       expect(await pg2.controlData()).to.include('shut down in recovery');
     });
   });
+});
+
+describe('a standby that is started by hand after a crash, before its control file has the new timeline', function () {
+  this.timeout(300_000);
+
+  for (const isForced of [true, false]) {
+    it(
+      isForced ? "is not credited with that timeline's commits" : 'saves its commit',
+      async function () {
+        await withCluster(this, async (servers) => {
+          const pg2 = servers.at('pg2');
+          await servers.leader.stopFor('pg3', 'pg1');
+          await servers.promote('pg3');
+          await servers.follow('pg2');
+          for (const rows of [1, 2, 3]) await servers.write(rows);
+          await untilPositionIsNoted(servers);
+          await pg2.die();
+          expect(await pg2.controlData()).to.match(/loc's timeline: +1\n/);
+          runInDataDirectory(pg2, asPrimary('create table by_hand ()'));
+          await pg2.start();
+          await servers.stop('pg2');
+          if (!isForced) {
+            await servers.follow('pg2');
+            expect(servers.leader.last('pg2')?.divergence).to.include({
+              transactions: 1,
+              isManual: true,
+            });
+            return;
+          }
+          await servers.stop('pg3');
+          await servers.promote('pg2', {
+            forkAbove: 1,
+            reservedTimeline: 2,
+            hasAmbiguousWal: true,
+          });
+          await servers.follow('pg3');
+          expect(await pg2.sql('select count(*) from numbers')).to.equal('0');
+          expect(servers.leader.last('pg3')?.divergence?.transactions).to.be.at.least(3);
+        });
+      },
+    );
+  }
 });
 
 describe('a stopped standby with WAL that its primary lacks', function () {

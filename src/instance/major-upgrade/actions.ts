@@ -339,6 +339,7 @@ async function changeDataDirectory(
       upstream: null,
       rejoin: null,
       walEndLsn: null,
+      timelineBeforeGap: 0,
       contents: null,
       declared: null,
       logical: null,

@@ -9,12 +9,15 @@ import { KeyedQueue } from '../../adapters/keyed-queue';
 import { type Log } from '../../adapters/log';
 import { removeFileDurably } from '../../adapters/postgres/durable-files';
 import { errorMessage } from '../../core/errors';
-import { hasReached, positionAt } from '../../core/postgres/position';
+import { type Lsn } from '../../core/postgres/lsn';
+import { along, hasReached, positionAt } from '../../core/postgres/position';
 import { type ControlData } from '../../core/protocol';
+import { parseTimelineHistory, type TimelineHistory } from '../../core/replication/timelines';
 import { type WalPosition } from '../../core/replication/types';
 import { hasBackupLabel, hasStandbySignal } from '../postgres/data-directory';
 import {
   manualPromotionMarkerPath,
+  readHistoryText,
   readManualPromotion,
   recordManualPromotion,
   type ManualPromotion,
@@ -37,14 +40,18 @@ export interface ManualPromotionGuardOptions {
 const isInRecovery = ({ clusterState }: ControlData): boolean =>
   clusterState === 'in archive recovery' || clusterState === 'shut down in recovery';
 
-/** `timeline` is that of the newest WAL segment. */
+const earlierLsn = (position: WalPosition, limit = position.lsn): Lsn =>
+  along(position).compare(position.lsn, limit) <= 0 ? position.lsn : limit;
+
+interface StandbyEvidence extends TimelineHistory {
+  readonly control: ControlData;
+  readonly hasSignal: boolean;
+}
+
+/** `timeline` and `history` are those of the newest WAL segment. */
 function judgeStandby(
   { position, isStopped }: StandbyRecord,
-  {
-    control,
-    timeline,
-    hasSignal,
-  }: { readonly control: ControlData; readonly timeline: number; readonly hasSignal: boolean },
+  { control, timeline, history, hasSignal }: StandbyEvidence,
 ): ManualPromotion | null {
   // A promotion creates its first segment before it changes the control file. A former primary has
   // `standby.signal` before its first recovery, but no position yet, and repeats an interrupted crash recovery.
@@ -52,7 +59,13 @@ function judgeStandby(
     ? !hasSignal && timeline > control.timeline
     : !hasSignal || (position !== null && control.clusterState !== 'in crash recovery');
   if (wasPrimary) {
-    return { timeline, ...(position?.timeline === timeline && { fromLsn: position.lsn }) };
+    // Crash recovery stays on the control file's timeline, even if the standby had reached a later one.
+    const written = isInRecovery(control) ? timeline : Math.min(timeline, control.timeline);
+    const fromLsn =
+      position === null || position.timeline < written
+        ? undefined
+        : earlierLsn(position, history.find((each) => each.timeline === written)?.endLsn);
+    return { timeline: written, ...(fromLsn !== undefined && { fromLsn }) };
   }
   if (!isStopped || position === null) return null;
   // A later run as a standby erases all other traces from the control file.
@@ -138,7 +151,8 @@ export class ManualPromotionGuard {
     if (known !== null) return known;
     const control = await readControl();
     const timeline = await findNewestWalTimeline(walDirectory);
-    const found = judgeStandby(record, { control, timeline, hasSignal });
+    const history = parseTimelineHistory(await readHistoryText(walDirectory, timeline));
+    const found = judgeStandby(record, { control, timeline, history, hasSignal });
     if (found === null) return null;
     await recordManualPromotion(walDirectory, found);
     log.warn(

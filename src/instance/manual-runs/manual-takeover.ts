@@ -9,7 +9,6 @@ import { readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import {
-  readTextFileIfExists,
   removeFileDurably,
   syncDirectory,
   writeFileDurably,
@@ -24,15 +23,17 @@ import { along, positionAt } from '../../core/postgres/position';
 import { type AssignedTask } from '../../core/protocol';
 import { renderHistoryWithGap } from '../../core/replication/wal-gap';
 import { type ActionDependencies } from '../action-context';
-import { findManualFork, readManualPromotion, recordManualPromotion } from './manual-timeline';
+import {
+  findManualFork,
+  readHistoryText,
+  readManualPromotion,
+  recordManualPromotion,
+} from './manual-timeline';
 import { removeStalePidFile } from '../postgres/data-directory';
 import { reserveTimelines } from '../postgres/reserved-timelines';
 import { openArchive } from '../postgres/starting';
 import { dataDirectory } from '../volume/volume';
 import { createWalDumpSource, type LocalWalState, readLocalWalState } from '../rejoin/compare';
-
-const readHistoryText = async (walDirectory: string, timeline: number): Promise<string> =>
-  (await readTextFileIfExists(join(walDirectory, timelineHistoryFileName(timeline)))) ?? '';
 
 /** Does nothing if that WAL is already gone. */
 export async function takeOverManualRun(

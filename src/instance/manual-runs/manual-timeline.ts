@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { type Lsn } from '../../core/postgres/lsn';
 import { type ControlData } from '../../core/protocol';
-import { isInTimelineHistory } from '../../core/replication/timelines';
+import { isInTimelineHistory, timelineHistoryFileName } from '../../core/replication/timelines';
 import { type TimelineHistoryEntry, type WalPosition } from '../../core/replication/types';
 
 export interface ManualPromotion {
@@ -47,6 +47,9 @@ export const readManualTimeline = async (walDirectory: string): Promise<number |
 /** Whether a timeline may have WAL that only this data directory knows, and must not be archived from it. */
 export const isManualTimeline = async (walDirectory: string, timeline: number): Promise<boolean> =>
   timeline >= ((await readManualTimeline(walDirectory)) ?? Infinity);
+
+export const readHistoryText = async (walDirectory: string, timeline: number): Promise<string> =>
+  (await readTextFileIfExists(join(walDirectory, timelineHistoryFileName(timeline)))) ?? '';
 
 /** PostgreSQL reads 0/0 as a missing position. */
 const FIRST_LSN: Lsn = '0/1';

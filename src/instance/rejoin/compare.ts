@@ -56,6 +56,8 @@ export async function runUpstreamComparison(
 ): Promise<void> {
   const { state } = context;
   const standing = await compareWalWithUpstream(context, upstream, replicationError, signal);
+  // The upstream's history is authoritative, and an outdated value would stop the standby again.
+  if (standing.kind === 'aligned') state.set({ timelineBeforeGap: 0 });
   const before = getRejoinState(state.values.rejoin, upstream);
   state.set({ rejoin: applyComparisonResult({ ...before, replicationError }, standing) });
 }
