@@ -37,6 +37,8 @@ export interface Model extends Held {
   readonly unstartable?: { readonly server: string; readonly lsn: string };
   /** Set once WAL or a backup has been damaged, after which some targets may be lost. */
   readonly isDamaged?: true;
+  /** Set once a forced promotion has left a gap, which the status reports while earlier backups remain. */
+  readonly hasWalGap?: true;
   readonly damagedBackups?: readonly string[];
   /** The restore that is waiting to be accepted or undone, if any. */
   readonly restored: Restored | null;

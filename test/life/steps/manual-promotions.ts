@@ -56,6 +56,7 @@ export async function promoteByHand(life: Life, random: Random): Promise<void> {
   const server = random.pick(life.standbys);
   const windows = (status: ClusterStatus) =>
     status.servers.map(({ archive }) => archive?.recoveryWindow?.timeline);
+  const expected = [KEPT, ...(life.model.hasWalGap === true ? ['WalMissing'] : [])];
   const { primary, declaredPrimary } = life.place.status()!;
   await life.until('the standby to stream', (status) => isStreaming(status, server));
   const isLate = random.fork('late').chance(0.5);
@@ -83,7 +84,7 @@ export async function promoteByHand(life: Life, random: Random): Promise<void> {
       isWell(status, life.wanted.servers) &&
       // The operator switches back only to the declared primary.
       (status.primary === primary || primary !== declaredPrimary) &&
-      status.conditions.every((each) => each.status === 'True' || each.reason === KEPT) &&
+      status.conditions.every((each) => each.status === 'True' || expected.includes(each.reason)) &&
       windows(status).every((each) => each === status.timeline),
   );
 }
@@ -191,7 +192,7 @@ async function forceAlone(life: Life, server: string, bringBack: () => unknown):
   );
   const hasBackup = windowOf(life, server)?.points != null;
   await switchTo(life, server, ...FORCED);
-  life.model = { ...life.model, isDamaged: true };
+  life.model = { ...life.model, isDamaged: true, hasWalGap: true };
   for (const each of restarts) each();
   await life.until('every server to run', (status) => isWell(status, life.wanted.servers));
   const { lsn } = await mark(life);
