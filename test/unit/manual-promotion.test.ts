@@ -1,195 +1,113 @@
-/** No path into the archive may store the timeline of a standby that was promoted by hand. */
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { connect } from 'node:net';
+/** The archiver and a crash can meet a promotion after any of its steps (xlog.c, `StartupXLOG`). */
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
 import { expect } from 'chai';
 import { createLogger } from 'winston';
-import { parseWalFileName } from '../../src/core/archive/wal-files';
 import { type ControlData } from '../../src/core/protocol';
-import { Archive } from '../../src/instance/archive/archive';
-import { recordPrimaryTerm } from '../../src/instance/volume/volume';
-import { WorkerSupervisor } from '../../src/instance/workers/supervisor';
-import { eventually } from '../support/eventually';
-import { buildWal } from '../support/wal-segments';
+import { timelineHistoryFileName } from '../../src/core/replication/timelines';
+import { ManualPromotionGuard } from '../../src/instance/manual-runs/manual-promotion';
+import { readManualPromotion } from '../../src/instance/manual-runs/manual-timeline';
 
-const DATABASE = { systemIdentifier: '7', segmentBytes: 1024 ** 2 };
-const [OLD, NEW, OPEN] = [
-  '000000010000000000000001',
-  '000000020000000000000002',
-  '000000020000000000000003',
-];
-const HISTORY = '00000002.history';
-const STANDBY: ControlData = {
-  ...{ systemIdentifier: '7', timeline: 1, clusterState: 'in archive recovery' },
-  ...{ checkpointLsn: '0/100028', endLsn: '0/100090' },
-};
+const STEPS = [
+  'creating the first segment',
+  'removing standby.signal',
+  'writing the history file',
+  'writing the end-of-recovery record',
+  'leaving recovery',
+] as const;
 
-describe('the archive of a standby that was promoted by hand', () => {
-  const log = createLogger({ silent: true });
-  let root: string;
-  let archive: Archive;
-  let supervisor: WorkerSupervisor;
+/** The standby's timeline, and those of its control file and of its last noted position. */
+const STANDBYS = [1, 2].flatMap((timeline) =>
+  [...new Set([1, timeline])].flatMap((controlTimeline) =>
+    [...new Set([null, 1, timeline])].map((noted) => ({ timeline, controlTimeline, noted })),
+  ),
+);
+
+describe('the detection of a manual promotion', () => {
+  let volume: string;
+  let walDirectory: string;
   let control: ControlData;
-  const wal = (name: string): string => join(root, 'pgdata/pg_wal', name);
-  const stored = (): string[] =>
-    readdirSync(join(root, 'volume'), { recursive: true, encoding: 'utf8' })
-      .flatMap((path) => /[0-9A-F]{24}|\w{8}\.history/.exec(path) ?? [])
-      .toSorted();
+  let guard: ManualPromotionGuard;
 
-  async function startManager(): Promise<void> {
-    archive = new Archive({
-      volume: join(root, 'volume'),
-      socket: join(root, 'wal.sock'),
-      walDirectory: wal(''),
-      spoolDirectory: join(root, 'spool'),
-      ...{ peers: {} as never, backups: () => [], log },
-      readControl: () => Promise.resolve(control),
-    });
-    await archive.listen();
-    archive.use(DATABASE);
-    await archive.prepare();
-  }
+  const signalPath = (): string => join(volume, 'pgdata/standby.signal');
+  const createSegment = (timeline: number): void =>
+    writeFileSync(join(walDirectory, `0000000${timeline}0000000000000005`), '');
+  const createHistory = (timeline: number): void =>
+    writeFileSync(
+      join(walDirectory, timelineHistoryFileName(timeline)),
+      ['1\t0/5000100\tx\n', '2\t0/5000200\tx\n'].slice(0, timeline - 1).join(''),
+    );
 
-  function promote(): void {
-    for (const [index, name] of [OLD, NEW, OPEN].entries()) {
-      const segment = { timeline: index === 0 ? 1 : 2, number: index + 1 };
-      writeFileSync(wal(name), buildWal(DATABASE, segment, [100]).segments[0]!);
-    }
-    rmSync(join(root, 'pgdata/standby.signal'));
-    writeFileSync(wal(HISTORY), '1\t0/200000\tno recovery target specified\n');
-    for (const name of [OLD, NEW, HISTORY]) writeFileSync(wal(`archive_status/${name}.ready`), '');
-  }
-
-  async function submit(): Promise<string[]> {
-    const statuses: string[] = [];
-    for (const name of [HISTORY, OLD, NEW]) {
-      const socket = connect(join(root, 'wal.sock'));
-      socket.write(`archive ${name} ${wal(name)}\n`);
-      statuses.push((await text(socket)).charAt(0));
-    }
-    return statuses;
-  }
-
-  beforeEach(async () => {
-    root = mkdtempSync(join(tmpdir(), 'pgswarm-promotion-'));
-    mkdirSync(wal('archive_status'), { recursive: true });
-    writeFileSync(join(root, 'pgdata/standby.signal'), '');
-    control = STANDBY;
-    supervisor = new WorkerSupervisor(log);
-    await startManager();
-    await archive.manualPromotions.expectRole('standby');
-  });
-  afterEach(() => {
-    supervisor.stop();
-    archive.close();
-    rmSync(root, { recursive: true, force: true });
-  });
-
-  it("declines PostgreSQL's requests for the new timeline, without reporting a failure", async () => {
-    promote();
-    expect(await submit()).to.deep.equal(['1', '0', '1']);
-    expect(stored()).to.deep.equal([OLD]);
-    expect(archive.report()?.failure).to.equal(null);
-  });
-
-  it('does not copy the open segment or the history', async () => {
-    promote();
-    let polls = 0;
-    archive.startWorkers(supervisor, () => {
-      polls += 1;
-      return { timeline: 2, lsn: '0/300040' };
-    });
-    await eventually(() => Promise.resolve(expect(polls).to.be.above(1)));
-    expect(stored()).to.deep.equal([]);
-  });
-
-  for (const isRestarted of [false, true]) {
-    it(`saves only the old timeline of the stopped server${isRestarted ? ' after a restart' : ''}`, async () => {
-      promote();
-      if (isRestarted) {
-        archive.close();
-        await startManager();
-      }
-      await archive.manualPromotions.inspectStopped(control);
-      await archive.finish();
-      for (const name of [OLD, NEW]) await archive.put(parseWalFileName(name)!, wal(name));
-      await archive.putUnfinished({ timeline: 2, lsn: '0/300040' });
-      expect(stored()).to.deep.equal([OLD]);
-    });
-  }
-
-  const ACCEPTANCES: Readonly<Record<string, () => Promise<unknown>>> = {
-    'starts it as the primary': () => archive.manualPromotions.expectRole('primary'),
-    'promotes it too': () => archive.whilePromoting(() => Promise.resolve()),
-    'has chosen it anyway': () =>
-      Promise.resolve((archive.manualPromotions.isAssignedPrimary = true)),
-  };
-  for (const [name, accept] of Object.entries(ACCEPTANCES)) {
-    it(`stores the new timeline once pgswarm ${name}`, async () => {
-      promote();
-      await submit();
-      await accept();
-      expect(await submit()).to.deep.equal(['0', '0', '0']);
-      expect(stored()).to.have.members([OLD, HISTORY, NEW]);
-    });
-  }
-
-  it('suspects no promotion if an earlier release has made it the primary', async () => {
-    await recordPrimaryTerm(root, 2);
-    promote();
-    expect(await submit()).to.deep.equal(['0', '0', '0']);
-  });
-
-  it('watches a standby again after its promotion by pgswarm has failed', async () => {
-    const guard = archive.manualPromotions;
-    await guard.expectRole('primary');
-    await guard.inspectStopped(STANDBY);
-    const found = await guard.inspectStopped({ ...STANDBY, clusterState: 'shut down' });
-    expect(found).to.deep.equal({ timeline: 1, fromLsn: STANDBY.endLsn });
-  });
-
-  it('suspects a standby that has advanced since its clean shutdown, unless pgswarm started it', async () => {
-    const guard = archive.manualPromotions;
-    const stoppedAt = (endLsn: string): Promise<unknown> =>
-      guard.inspectStopped({ ...STANDBY, clusterState: 'shut down in recovery', endLsn });
-    await stoppedAt('0/100090');
-    expect(await stoppedAt('0/100090')).to.equal(null);
+  async function runStandby(standby: (typeof STANDBYS)[number]): Promise<void> {
+    writeFileSync(signalPath(), '');
+    createSegment(standby.timeline);
+    if (standby.timeline > 1) createHistory(standby.timeline);
+    control = {
+      systemIdentifier: '1',
+      timeline: standby.controlTimeline,
+      clusterState: 'in archive recovery',
+      checkpointLsn: '0/5000028',
+      endLsn: '0/5000100',
+    };
     await guard.expectRole('standby');
-    expect(await stoppedAt('0/200090')).to.equal(null);
-    const suspicion = { timeline: 1, fromLsn: '0/200090', isUnverified: true };
-    expect(await stoppedAt('0/300090')).to.deep.equal(suspicion);
-    expect(await stoppedAt('0/300090')).to.deep.equal(suspicion);
+    if (standby.noted === null) return;
+    await guard.noteReplayed({ timeline: standby.noted, lsn: '0/5000100' });
+  }
+
+  function promote(timeline: number, lastStep: (typeof STEPS)[number]): void {
+    const effects: Record<(typeof STEPS)[number], () => void> = {
+      'creating the first segment': () => createSegment(timeline),
+      'removing standby.signal': () => rmSync(signalPath()),
+      'writing the history file': () => createHistory(timeline),
+      'writing the end-of-recovery record': () => {
+        control = { ...control, timeline };
+      },
+      'leaving recovery': () => {
+        control = { ...control, clusterState: 'in production' };
+      },
+    };
+    for (const step of STEPS.slice(0, STEPS.indexOf(lastStep) + 1)) effects[step]();
+  }
+
+  beforeEach(() => {
+    volume = mkdtempSync(join(tmpdir(), 'pgswarm-promotion-'));
+    walDirectory = join(volume, 'pgdata/pg_wal');
+    mkdirSync(walDirectory, { recursive: true });
+    guard = new ManualPromotionGuard({
+      walDirectory,
+      readControl: () => Promise.resolve(control),
+      log: createLogger({ silent: true }),
+    });
   });
 
-  const STATES = [
-    'in archive recovery',
-    'shut down in recovery',
-    'in crash recovery',
-    'in production',
-    'shut down',
-  ];
-  for (const clusterState of STATES) {
-    for (const hasSignal of [true, false]) {
-      for (const wasSeen of [true, false]) {
-        // A former primary has the signal file before and during its first recovery.
-        const hasRun = hasSignal
-          ? wasSeen && !clusterState.includes('recovery')
-          : !['in archive recovery', 'shut down in recovery'].includes(clusterState);
-        it(`${hasRun ? 'finds a' : 'suspects no'} run on the same timeline: ${JSON.stringify({ clusterState, hasSignal, wasSeen })}`, async () => {
-          const guard = archive.manualPromotions;
-          if (wasSeen) await guard.inspectStopped(STANDBY);
-          if (!hasSignal) rmSync(join(root, 'pgdata/standby.signal'));
-          const found = await guard.inspectStopped({
-            ...STANDBY,
-            clusterState,
-            endLsn: '0/200090',
+  afterEach(() => rmSync(volume, { recursive: true }));
+
+  for (const standby of STANDBYS) {
+    describe(`of the standby ${JSON.stringify(standby)}`, () => {
+      for (const step of STEPS) {
+        for (const state of ['running', 'crashed'] as const) {
+          // Until the signal is gone, the server has no WAL of its own.
+          const expected =
+            step === 'creating the first segment' ? null : { timeline: standby.timeline + 1 };
+          it(`finds ${expected === null ? 'nothing' : 'the timeline'} if it is ${state} after ${step}`, async () => {
+            await runStandby(standby);
+            promote(standby.timeline + 1, step);
+            if (state === 'running') expect(await guard.detect()).to.equal(expected !== null);
+            else await guard.inspectStopped(control);
+            expect(await readManualPromotion(walDirectory)).to.deep.equal(expected);
           });
-          const start = wasSeen ? { fromLsn: STANDBY.endLsn } : {};
-          expect(found).to.deep.equal(hasRun ? { timeline: 1, ...start } : null);
-        });
+        }
       }
-    }
+    });
+  }
+
+  for (const timeline of [1, 2]) {
+    it(`finds nothing if a standby on timeline ${timeline} has only lost its signal`, async () => {
+      await runStandby({ timeline, controlTimeline: timeline, noted: timeline });
+      rmSync(signalPath());
+      expect(await guard.detect()).to.equal(false);
+      expect(await guard.inspectStopped(control)).to.equal(null);
+    });
   }
 });

@@ -53,10 +53,11 @@ function judgeStandby(
   { position, isStopped }: StandbyRecord,
   { control, timeline, history, hasSignal }: StandbyEvidence,
 ): ManualPromotion | null {
-  // A promotion creates its first segment before it changes the control file. A former primary has
-  // `standby.signal` before its first recovery, but no position yet, and repeats an interrupted crash recovery.
+  // A promotion creates its first segment, then changes the control file's timeline, and only later its state.
+  // A former primary has `standby.signal` before its first recovery, but no position yet, and repeats an
+  // interrupted crash recovery.
   const wasPrimary = isInRecovery(control)
-    ? !hasSignal && timeline > control.timeline
+    ? !hasSignal && timeline > Math.min(control.timeline, position?.timeline ?? 1)
     : !hasSignal || (position !== null && control.clusterState !== 'in crash recovery');
   if (wasPrimary) {
     // Crash recovery stays on the control file's timeline, even if the standby had reached a later one.
