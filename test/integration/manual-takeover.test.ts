@@ -1,4 +1,5 @@
 /** The WAL of pg2 has the same names as the cluster's, but different contents. */
+import { existsSync } from 'node:fs';
 import { expect } from 'chai';
 import { compareLsn } from '../../src/core/postgres/lsn';
 import { primaryWith } from './support/assignments';
@@ -172,6 +173,8 @@ describe('a stopped standby with WAL that its primary lacks', function () {
     await withCluster(this, async (servers) => {
       const restartPrimaryAfter = async (script: string): Promise<void> => {
         await servers.stop('pg1');
+        // A primary is reported as stopped once it has written its shutdown checkpoint.
+        await eventually(() => !existsSync(`${servers.at('pg1').volume}/pgdata/postmaster.pid`));
         runInDataDirectory(servers.at('pg1'), script);
         servers.tell({});
         await servers.until('pg1', ({ postgres }) => postgres.state === 'primary');

@@ -329,9 +329,12 @@ describe('changing the settings of running servers', () => {
     tell(parameters);
     await leader.until('pg1', ({ settings }) => settings?.generation === generation);
     rmSync(certificate);
-    const postmaster = pg1.postmasterPid;
-    process.kill(postmaster, 'SIGQUIT');
-    await leader.until('pg1', (each) => isPrimary(each) && pg1.postmasterPid !== postmaster);
+    process.kill(pg1.postmasterPid, 'SIGQUIT');
+    // The postmaster removes postmaster.pid as it exits, possibly before a report says so.
+    await leader.until(
+      'pg1',
+      (each) => isPrimary(each) && each.settings?.refused?.reason === 'SettingsRolledBack',
+    );
     expect(await pg1.sql('show ssl_ca_file')).to.equal('');
   });
 });
