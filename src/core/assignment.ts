@@ -6,6 +6,7 @@
 import {
   buildTimelineFields,
   isPromotionOverdue,
+  isShutDownAt,
   isStoppedCandidate,
 } from './failover/pending-promotion';
 import { buildReplacementVolume } from './restore/lost-volume';
@@ -511,7 +512,8 @@ function formerPrimaryTask(view: ClusterView, server: ServerView): AssignedTask 
   if (isOldPrimary && isUnderWay && !isNeededAsSyncStandby(view, server)) {
     return wait(`${change.to ?? 'another server'} is being promoted`);
   }
-  return isStoppedCandidate(server, view) && !('endsAt' in endOfOldPrimary(state, server.name))
+  const { endsAt } = endOfOldPrimary(state, server.name);
+  return isStoppedCandidate(server, view) && !isShutDownAt(server.report?.postgres, endsAt)
     ? { kind: 'stop', because: 'the server may have to take over again', measuresWal: true }
     : null;
 }

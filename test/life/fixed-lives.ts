@@ -159,6 +159,12 @@ const HUNTS: readonly FixedLife[] = [
     'full.1 commit.1 force-started.1 commit.2 verify.1 force-started.2 commit.3 verify.2 latest.1',
   ),
   found(
+    'forced-former',
+    'that standby was the primary before the last switchover',
+    '2,18,asynchronous,none,none',
+    'commit.1 switchover.1 force-started.1 commit.2',
+  ),
+  found(
     'fast-clock',
     "the operator's clock is ahead",
     SINGLE,

@@ -1,6 +1,7 @@
 /** The cluster must not share a timeline ID with a standby that was promoted by hand. */
 import { expect } from 'chai';
 import { describeExpectedDataLoss } from '../../src/cli/text/expected-loss';
+import { findAssignment } from '../../src/core/assignment';
 import { buildClusterView } from '../../src/core/build-view';
 import { hasReceivedAllWal } from '../../src/core/failover/candidate-wal';
 import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
@@ -95,6 +96,38 @@ describe('a stopped standby that was promoted by hand', () => {
     const pending = buildPendingPromotion(view, view.state.change!, { timeline: 1, lsn: LSN });
     expect(pending.reservedTimeline).to.equal(2);
   });
+});
+
+describe('the forced promotion of a server that handed over in the last switchover', () => {
+  const lastChange = {
+    ...pair.state!.lastChange!,
+    kind: 'switchover',
+    from: 'pg2',
+    to: 'pg1',
+    endsAt: LSN,
+  } as const;
+  const byHand = (report: Report['postgres']): Report['postgres'] =>
+    ({ ...report, manualTimeline: 1 }) as Report['postgres'];
+  const taskOf = (postgres: Report['postgres']): unknown => {
+    const { situation, state } = forcing({ lastChange });
+    const view = buildClusterView(withReport(situation, 'pg2', { postgres }), state);
+    return findAssignment(view, 'pg2')?.task;
+  };
+
+  it('starts it as a standby if it has not run since', () => {
+    expect(taskOf(stoppedReport('shut down', LSN))).to.include({ kind: 'standby', endsAt: LSN });
+  });
+
+  const CHANGES = {
+    'has written more WAL': stoppedReport('shut down', '0/5000000'),
+    'has crashed since': stoppedReport('in production', LSN),
+    'has run without pgswarm': byHand(stoppedReport('shut down', LSN)),
+  };
+  for (const [name, postgres] of Object.entries(CHANGES)) {
+    it(`measures its WAL if it ${name}, because it cannot start without a primary`, () => {
+      expect(taskOf(postgres)).to.include({ kind: 'stop', measuresWal: true });
+    });
+  }
 });
 
 describe('the fork point of a manual run', () => {

@@ -2,8 +2,9 @@
  * Keeps track of a promotion until its timeline is recorded. If the chosen server fails before then, its
  * successor must have the WAL with which the term began, and must not reuse a timeline ID.
  */
+import { type Lsn } from '../postgres/lsn';
 import { positionAt } from '../postgres/position';
-import { type AssignedTask } from '../protocol';
+import { type AssignedTask, type PostgresReport } from '../protocol';
 import { type WalPosition } from '../replication/types';
 import { type ClusterView, type ServerView } from '../situation';
 import { type ClusterState, type PendingPromotion, type RoleChange } from '../state';
@@ -94,6 +95,19 @@ export function buildTimelineFields(
     ...(pending.hasAmbiguousWal && { hasAmbiguousWal: true }),
   };
 }
+
+/**
+ * Whether a former primary is still where a switchover left it. Only then can it start as a standby without a
+ * primary to compare with. The operator and the instance manager must agree on this, or each waits for the other.
+ */
+export const isShutDownAt = (
+  postgres: PostgresReport | undefined,
+  endsAt: Lsn | undefined,
+): boolean =>
+  postgres?.state === 'stopped' &&
+  postgres.manualTimeline === undefined &&
+  postgres.control?.clusterState === 'shut down' &&
+  postgres.control.endLsn === endsAt;
 
 /**
  * Whether a stopped server is kept ready to take over. It cannot start as a standby without comparing its

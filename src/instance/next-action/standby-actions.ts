@@ -1,6 +1,7 @@
 /**
  * Chooses the actions that make a server a streaming standby, with a rewind or reclone if needed.
  */
+import { isShutDownAt } from '../../core/failover/pending-promotion';
 import { getStreamingSource } from '../../core/postgres/settings';
 import { type AssignedTask } from '../../core/protocol';
 import { type Reason } from '../../core/reasons';
@@ -133,10 +134,7 @@ const isAligned = (
   { postgres, markers, rejoin }: LocalServerState,
   { endsAt, upstream }: Extract<AssignedTask, { kind: 'standby' }>,
 ): boolean =>
-  endsAt !== undefined &&
-  postgres.state === 'stopped' &&
-  postgres.control?.clusterState === 'shut down' &&
-  postgres.control.endLsn === endsAt &&
+  isShutDownAt(postgres, endsAt) &&
   !markers.isRewindInterrupted &&
   markers.strayLsn === undefined &&
   getRejoinState(rejoin, upstream).replicationError === null;
