@@ -1130,6 +1130,23 @@ describe('failover', () => {
       'the standby replayed WAL that its primary never wrote, starting at 0/3000060',
     );
   });
+
+  it('says what to do if the forced promotion of such a standby cannot start it', () => {
+    const postgres = { ...stoppedReport('shut down in recovery'), standbySignal: true };
+    const stopped = withReport(answered, 'pg2', { postgres, strayLsn: '0/3000060' });
+    const request = {
+      to: 'pg2',
+      at: stopped.now,
+      by: 'ada',
+      acceptsLoss: true,
+      primaryIsDead: true,
+    };
+    const { rejected } = evaluateFailoverCandidates(
+      buildClusterView(stopped, { ...stopped.state!, request }),
+    );
+    expect(rejected[0]).to.include({ server: 'pg2', isTransient: false });
+    expect(rejected[0]?.because).to.match(/never wrote.* pgswarm restore \w+ --latest$/);
+  });
 });
 
 describe('a promotion with --primary-is-dead after the loss of two synchronous servers', () => {

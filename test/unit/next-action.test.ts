@@ -934,6 +934,47 @@ describe('the next action', () => {
   }
 });
 
+describe('a stopped standby whose primary is lost during a rejoin', () => {
+  const COMPARISONS: readonly (UpstreamComparison | null)[] = [
+    null,
+    { kind: 'aligned' },
+    DIVERGED,
+    { ...DIVERGED, hasGap: true },
+    { kind: 'outrun', segment: '000000010000000000000001' },
+    { kind: 'outrun', segment: null },
+  ];
+  const rejoins = COMPARISONS.flatMap((comparison) =>
+    [null, 'failed'].flatMap((replicationError) =>
+      [{}, { start: 'failed' }, { rewind: 'failed' }].map((failed) => ({
+        ...standing(comparison),
+        replicationError,
+        failed,
+      })),
+    ),
+  );
+  const actionsWith = (changes: Partial<LocalServerState>): (InstanceAction | null)[] =>
+    rejoins.map(
+      (rejoin) =>
+        chooseNextAction(
+          facts({ task: standby, postgres: stopped(true), mustDetach: true, rejoin, ...changes }),
+          [],
+        ).action,
+    );
+
+  it('starts without an upstream, regardless of how far the rejoin has come', () => {
+    expect(actionsWith({})).to.deep.equal(
+      rejoins.map(() => ({ kind: 'start-standby', upstream: null })),
+    );
+  });
+
+  it('does not start if its data directory is inconsistent', () => {
+    for (const damage of [{ isRewindInterrupted: true }, { strayLsn: '0/60' }]) {
+      const actions = actionsWith({ markers: { ...EMPTY_VOLUME_MARKERS, ...damage } });
+      expect(actions.map((action) => action?.kind)).not.to.include('start-standby');
+    }
+  });
+});
+
 describe('an action in progress', () => {
   const cases: readonly {
     readonly name: string;

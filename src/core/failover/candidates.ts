@@ -23,7 +23,7 @@ import { getCommitHolders } from '../replication/sync';
 import { findLostConfirmation } from '../replication/confirmed';
 import { areEnoughPeersReporting } from './fencing-quorum';
 import { wasPromotedByHand } from './manual-timelines';
-import { findTermStart, findStoppedCandidateEnd } from './pending-promotion';
+import { findTermStart, findStoppedCandidateEnd, isForced } from './pending-promotion';
 import { getConfirmedLsns, lastKnownPrimaryLsn } from './primary-position';
 import { failoverPriority } from './priority';
 import { describeDiskFault } from '../servers/disk-health';
@@ -205,8 +205,8 @@ function checkAvailability(server: ServerView, view: ClusterView): PromotionBloc
   return because === null ? null : persistentBlocker(because);
 }
 
-const checkManualPromotion = (server: ServerView, { request }: ClusterState): string | null =>
-  wasPromotedByHand(server) && !(request?.to === server.name && request.acceptsLoss)
+const checkManualPromotion = (server: ServerView, state: ClusterState): string | null =>
+  wasPromotedByHand(server) && !isForced(state, server.name)
     ? 'the server has run without pgswarm and may lack commits, so it must rejoin first; promotion requires --accept-data-loss'
     : null;
 
@@ -281,10 +281,16 @@ function checkRollCall(server: ServerView, { state, nowMs }: ClusterView): Promo
 }
 
 function checkStandbyData(
-  { asStandby, report }: ServerView,
-  { state }: ClusterView,
+  { name, asStandby, report }: ServerView,
+  { spec, state }: ClusterView,
 ): PromotionBlocker | null {
+  const stray = checkStrayWal(report?.strayLsn);
   if (asStandby === null) {
+    if (stray !== null && isForced(state, name)) {
+      return persistentBlocker(
+        `${stray}, and cannot be started. Promote another server, or run: pgswarm restore ${spec.cluster} --latest`,
+      );
+    }
     const activity = report?.busy ?? report?.postgres.state ?? 'unknown';
     const because = `the server is not running as a standby (state: ${activity})`;
     // A former primary cannot start as a standby until it has compared its WAL with the current
@@ -297,9 +303,7 @@ function checkStandbyData(
       `the server contains a different database cluster (system identifier ${asStandby.systemIdentifier})`,
     );
   }
-  if (state.request?.acceptsLoss === true) return null;
-  const because = checkStrayWal(report?.strayLsn);
-  return because === null ? null : persistentBlocker(because);
+  return stray === null || state.request?.acceptsLoss === true ? null : persistentBlocker(stray);
 }
 
 /**

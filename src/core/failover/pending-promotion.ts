@@ -109,6 +109,9 @@ export const isShutDownAt = (
   postgres.control?.clusterState === 'shut down' &&
   postgres.control.endLsn === endsAt;
 
+export const isForced = ({ request }: ClusterState, server: string): boolean =>
+  request?.to === server && request.acceptsLoss;
+
 /**
  * Whether a stopped server is kept ready to take over. It cannot start as a standby without comparing its
  * WAL with a primary's, so it would otherwise never become a candidate.
@@ -120,8 +123,7 @@ export function isStoppedCandidate(
   if (report?.postgres.state !== 'stopped' || primary?.asPrimary != null) return false;
   if (state.reclones?.[name] !== undefined || report.restored !== null) return false;
   if (report.postgres.standbySignal) return false;
-  const isForced = state.request?.to === name && state.request.acceptsLoss;
-  return isForced || findTermStart(state)?.fallback === name;
+  return isForced(state, name) || findTermStart(state)?.fallback === name;
 }
 
 /** Returns the measured end of such a server's WAL, or null. */

@@ -109,9 +109,13 @@ export class LocalCluster<Name extends string> {
     await this.until(name, isStreaming);
   }
 
-  tellToFollow(name: Name): void {
+  tellToFollow(name: Name, options: Partial<Assignment> = {}): void {
     const rest = { slots: [], sync: null, restartFor: null };
-    this.leader.assign(name, { kind: 'standby', upstream: this.upstreamOf(name), ...rest });
+    this.leader.assign(
+      name,
+      { kind: 'standby', upstream: this.upstreamOf(name), ...rest },
+      options,
+    );
   }
 
   async stop(name: Name): Promise<void> {
