@@ -22,7 +22,7 @@ import { type Lsn } from '../core/postgres/lsn';
 import { type InitialDatabaseInfo, type ServerDetails } from '../adapters/postgres/observe';
 import { type LocalServerState, type LeasePermissions } from './next-action/facts';
 import { type InstanceComponent, type ComponentReportFields } from './instance-component';
-import { type RejoinState } from './rejoin/rejoin-method';
+import { needsUpstream, type RejoinState } from './rejoin/rejoin-method';
 import { EMPTY_VOLUME_MARKERS, type VolumeMarkers } from './volume/volume';
 import { type UpgradeAttemptReport } from '../core/major-upgrade/protocol';
 import { type Upstream, type WalPosition } from '../core/replication/types';
@@ -499,6 +499,7 @@ export class LocalState {
       protocol: PROTOCOL_VERSION,
       obeys,
       ...(strayLsn === undefined ? {} : { strayLsn }),
+      ...(this.#isStranded(postgres) && { needsUpstream: true }),
       ...(reclonedFor === undefined ? {} : { reclonedFor }),
       ...(through === undefined ? {} : { follows: through.server }),
       volume,
@@ -526,6 +527,12 @@ export class LocalState {
       ...(synchronizedSlots === null ? {} : { subscribersAwait: synchronizedSlots }),
       ...(interruptions.length === 0 ? {} : { interruptions }),
     };
+  }
+
+  #isStranded(postgres: PostgresReport): boolean {
+    const { markers, rejoin } = this.#values;
+    const isIntact = !markers.isRewindInterrupted && markers.strayLsn === undefined;
+    return postgres.state === 'stopped' && isIntact && rejoin !== null && needsUpstream(rejoin);
   }
 
   /** The current report, with the next sequence number. */

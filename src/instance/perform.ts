@@ -35,7 +35,11 @@ import {
 import { type InstanceAction } from './next-action/action';
 import { listOwnSyncNames } from './next-action/sync-override';
 import { type ActionContext, type ActionDependencies } from './action-context';
-import { removeUnusedReservations, reserveTimelines } from './postgres/reserved-timelines';
+import {
+  removeMissedTimelines,
+  removeUnusedReservations,
+  reserveTimelines,
+} from './postgres/reserved-timelines';
 import { runUpstreamComparison } from './rejoin/compare';
 import { recloneDataDirectory } from './rejoin/reclone';
 import { rewindToUpstream } from './rejoin/rewind';
@@ -139,12 +143,22 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
     await startPostgres(context, signal);
   },
   'start-standby': async (context, action, signal) => {
-    const { environment, machine, state } = context;
+    const { environment, machine, postgres, state } = context;
+    const directory = dataDirectory(environment.dataVolume);
     await recordFirstStartAfterUpgrade(context);
-    if (isTimelineForkRequested(state.values.assignment)) {
-      await writeUpstreamConfig(dataDirectory(environment.dataVolume), null, machine);
+    const { assignment } = state.values;
+    if (isTimelineForkRequested(assignment)) {
+      await writeUpstreamConfig(directory, null, machine);
+      const control = postgres.report.state === 'stopped' ? postgres.report.control : null;
+      if (control !== null && assignment?.task.kind === 'primary') {
+        await removeMissedTimelines(
+          directory,
+          { timeline: control.timeline, lsn: control.endLsn },
+          assignment.task.reservedTimeline ?? 0,
+        );
+      }
     }
-    await removeUnusedReservations(dataDirectory(environment.dataVolume));
+    await removeUnusedReservations(directory);
     await startStandby(context, action, signal);
   },
   'measure-wal': async (context, { sharesArchive }, signal) => {

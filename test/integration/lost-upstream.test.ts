@@ -1,6 +1,5 @@
 /** A standby that was stopped for a reclone still has its data, which may be the last copy. */
 import { expect } from 'chai';
-import { type Report } from '../../src/core/protocol';
 import { settingsWith } from './support/assignments';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { LocalCluster } from './support/local-cluster';
@@ -14,9 +13,6 @@ const SETTINGS = settingsWith({
     min_wal_size: '32MB',
   },
 });
-
-const hasAnswered = ({ obeys, postgres }: Report): boolean =>
-  obeys?.rollCall === '1.1' && postgres.state === 'standby' && postgres.receivedLsn !== null;
 
 describe('a standby whose primary is lost during a reclone', function () {
   this.timeout(300_000);
@@ -34,7 +30,7 @@ describe('a standby whose primary is lost during a reclone', function () {
 
   after(async () => await servers.end());
 
-  it('answers the roll call, and can be promoted with its rows', async () => {
+  it('says that it needs its upstream, and can be promoted with its rows', async () => {
     const pg1 = servers.at('pg1');
     await servers.write(10);
     await servers.expectSameRows('pg2');
@@ -55,9 +51,13 @@ describe('a standby whose primary is lost during a reclone', function () {
     await servers.until('pg2', ({ busy }) => /^cloning from pg1.* removed WAL/.test(busy ?? ''));
     await pg1.die();
 
-    servers.tellToFollow('pg2', { rollCall: '1.1', leaveUpstream: true, ttlMs: 1000 });
-    await servers.until('pg2', hasAnswered);
-    await servers.promote('pg2');
+    await servers.until(
+      'pg2',
+      ({ needsUpstream, busy }) => needsUpstream === true && busy === null,
+    );
+    servers.leader.assign('pg2', { kind: 'stop', because: 'test', measuresWal: true });
+    await servers.until('pg2', ({ walEndLsn }) => walEndLsn !== undefined);
+    await servers.promote('pg2', { forkAbove: 1 });
     await servers.write(1);
     expect(await servers.at('pg2').sql('select count(*) from numbers')).to.equal('11');
   });

@@ -165,6 +165,12 @@ const HUNTS: readonly FixedLife[] = [
     'commit.1 switchover.1 force-started.1 commit.2',
   ),
   found(
+    'forced-diverged',
+    'the primary is lost during the reclone of a diverged standby, whose promotion is then forced',
+    '3,18,asynchronous,none,none',
+    'full.1 commit.1 force-diverged.1 commit.2 force-diverged.2 commit.3 verify.1 latest.1',
+  ),
+  found(
     'fast-clock',
     "the operator's clock is ahead",
     SINGLE,

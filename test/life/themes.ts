@@ -53,6 +53,7 @@ const THEMES = {
         'force-unseen',
         'start-by-hand',
         'force-started',
+        'force-diverged',
         'boundary-failover',
         'boundary-reconnect',
       ],
@@ -125,6 +126,7 @@ const NEEDS: Readonly<Record<string, (layout: Layout) => boolean>> = {
   // These steps promote both standbys.
   'promote-unseen': ({ servers, isDelayed }) => servers === 3 && !isDelayed,
   'force-unseen': ({ servers, isDelayed }) => servers === 3 && !isDelayed,
+  'force-diverged': ({ servers, isDelayed }) => servers === 3 && !isDelayed,
   // These steps need a commit or an update while a possibly synchronous standby is down.
   failover: ({ servers, durability }) => servers > 1 && durability !== 'required',
   'start-by-hand': ({ servers, durability }) => servers > 1 && durability !== 'required',

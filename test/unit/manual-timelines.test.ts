@@ -130,6 +130,37 @@ describe('the forced promotion of a server that handed over in the last switchov
   }
 });
 
+describe('the promotion of a server that was stopped for a rejoin', () => {
+  const standby = { ...stoppedReport('shut down in recovery', LSN), standbySignal: true };
+  const viewOf = (report: Partial<Report>, changes: Partial<ClusterState> = {}): ClusterView => {
+    const { situation, state } = forcing({});
+    return buildClusterView(withReport(situation, 'pg2', report), { ...state, ...changes });
+  };
+
+  it('can be forced if it cannot start without its upstream', () => {
+    const view = viewOf({ postgres: standby, needsUpstream: true });
+    expect(findAssignment(view, 'pg2')?.task).to.include({ kind: 'stop', measuresWal: true });
+    expect(eligibleIn(view)).to.deep.equal(['pg2']);
+  });
+
+  it('waits for a standby that can start, because it may find more WAL', () => {
+    expect(findAssignment(viewOf({ postgres: standby }), 'pg2')?.task.kind).to.equal('standby');
+  });
+
+  it('is never automatic', () => {
+    const view = viewOf({ postgres: standby, needsUpstream: true }, { request: null });
+    expect(eligibleIn(view)).to.deep.equal([]);
+  });
+
+  it('can be forced despite a pending reclone, unless the data has been discarded', () => {
+    const postgres = stoppedReport('shut down', LSN);
+    const request = { id: 'r1', by: 'ada' };
+    expect(eligibleIn(viewOf({ postgres }, { reclones: { pg2: request } }))).to.deep.equal(['pg2']);
+    const required = { ...request, isRequired: true } as const;
+    expect(eligibleIn(viewOf({ postgres }, { reclones: { pg2: required } }))).to.deep.equal([]);
+  });
+});
+
 describe('the fork point of a manual run', () => {
   const history = [{ timeline: 1, endLsn: '0/5000000' }];
   const control = { timeline: 1, checkpointLsn: '0/4000028' };

@@ -7,7 +7,7 @@ import { type InPlaceRestoreRequest } from '../../src/core/restore/types';
 import { isActionSuperseded, type InstanceAction } from '../../src/instance/next-action/action';
 import { type LocalServerState } from '../../src/instance/next-action/facts';
 import { chooseNextAction } from '../../src/instance/next-action/next-action';
-import { type UpstreamComparison } from '../../src/instance/rejoin/rejoin-method';
+import { needsUpstream, type UpstreamComparison } from '../../src/instance/rejoin/rejoin-method';
 import { EMPTY_VOLUME_MARKERS } from '../../src/instance/volume/volume';
 
 const UPSTREAM: Upstream = {
@@ -952,26 +952,14 @@ describe('a stopped standby whose primary is lost during a rejoin', () => {
       })),
     ),
   );
-  const actionsWith = (changes: Partial<LocalServerState>): (InstanceAction | null)[] =>
-    rejoins.map(
-      (rejoin) =>
-        chooseNextAction(
-          facts({ task: standby, postgres: stopped(true), mustDetach: true, rejoin, ...changes }),
-          [],
-        ).action,
-    );
 
-  it('starts without an upstream, regardless of how far the rejoin has come', () => {
-    expect(actionsWith({})).to.deep.equal(
-      rejoins.map(() => ({ kind: 'start-standby', upstream: null })),
-    );
-  });
-
-  it('does not start if its data directory is inconsistent', () => {
-    for (const damage of [{ isRewindInterrupted: true }, { strayLsn: '0/60' }]) {
-      const actions = actionsWith({ markers: { ...EMPTY_VOLUME_MARKERS, ...damage } });
-      expect(actions.map((action) => action?.kind)).not.to.include('start-standby');
-    }
+  it('says that it needs its upstream exactly if it would not start, so that it can be forced', () => {
+    const waiting = rejoins.filter((rejoin) => {
+      const known = facts({ task: standby, postgres: stopped(true), mustDetach: true, rejoin });
+      return chooseNextAction(known, []).action?.kind !== 'start-standby';
+    });
+    expect(waiting).to.have.length(29);
+    expect(rejoins.filter(needsUpstream)).to.deep.equal(waiting);
   });
 });
 

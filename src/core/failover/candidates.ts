@@ -286,17 +286,17 @@ function checkStandbyData(
 ): PromotionBlocker | null {
   const stray = checkStrayWal(report?.strayLsn);
   if (asStandby === null) {
-    if (stray !== null && isForced(state, name)) {
-      return persistentBlocker(
-        `${stray}, and cannot be started. Promote another server, or run: pgswarm restore ${spec.cluster} --latest`,
-      );
-    }
     const activity = report?.busy ?? report?.postgres.state ?? 'unknown';
     const because = `the server is not running as a standby (state: ${activity})`;
     // A former primary cannot start as a standby until it has compared its WAL with the current
     // primary's.
     const isFormer = report?.postgres.state === 'stopped' && !report.postgres.standbySignal;
-    return isFormer ? persistentBlocker(because) : transientBlocker(because);
+    if (isFormer) return persistentBlocker(because);
+    return stray !== null && isForced(state, name)
+      ? persistentBlocker(
+          `${stray}, and cannot be started. Promote another server, or run: pgswarm restore ${spec.cluster} --latest`,
+        )
+      : transientBlocker(because);
   }
   if (asStandby.systemIdentifier !== state.systemIdentifier) {
     return persistentBlocker(

@@ -121,9 +121,11 @@ export function isStoppedCandidate(
   { state, primary }: ClusterView,
 ): boolean {
   if (report?.postgres.state !== 'stopped' || primary?.asPrimary != null) return false;
-  if (state.reclones?.[name] !== undefined || report.restored !== null) return false;
-  if (report.postgres.standbySignal) return false;
-  return isForced(state, name) || findTermStart(state)?.fallback === name;
+  const reclone = state.reclones?.[name];
+  if (reclone?.isRequired === true || report.restored !== null) return false;
+  const { standbySignal } = report.postgres;
+  if (isForced(state, name)) return !standbySignal || report.needsUpstream === true;
+  return !standbySignal && reclone === undefined && findTermStart(state)?.fallback === name;
 }
 
 /** Returns the measured end of such a server's WAL, or null. */

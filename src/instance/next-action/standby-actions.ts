@@ -152,13 +152,12 @@ function chooseRejoinAction(
   const standing: UpstreamComparison | null =
     strayLsn === undefined ? known.comparison : { kind: 'stray', fromLsn: strayLsn };
   const isStandby = postgres.state === 'stopped' && postgres.standbySignal;
-  const isIntact = !markers.isRewindInterrupted && standing?.kind !== 'stray';
-  // A rejoin cannot continue without the primary, and this server may have the last copy of the data.
-  if (isStandby && isIntact && mustDetach) return { kind: 'start-standby', upstream: null };
-  if (standing === null && isIntact) {
-    return isStandby && replicationError === null
-      ? { kind: 'start-standby', upstream }
-      : { kind: 'compare', upstream, replicationError };
+  if (standing === null && !markers.isRewindInterrupted) {
+    if (isStandby && replicationError === null) {
+      // A restart must not reattach a standby that has to stay detached.
+      return { kind: 'start-standby', upstream: mustDetach ? null : upstream };
+    }
+    return { kind: 'compare', upstream, replicationError };
   }
   const { name, because } = chooseRejoinMethod({
     upstream: upstream.server,

@@ -2,10 +2,15 @@
 import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fallbackIfNotFound, pathExists } from '../../adapters/files/missing';
-import { writeFileDurably } from '../../adapters/postgres/durable-files';
+import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { parseWalFileName } from '../../core/archive/wal-files';
 import { RESERVED_HISTORY } from '../../core/replication/reserved-timeline';
-import { timelineHistoryFileName } from '../../core/replication/timelines';
+import {
+  isInTimelineHistory,
+  parseTimelineHistory,
+  timelineHistoryFileName,
+} from '../../core/replication/timelines';
+import { type WalPosition } from '../../core/replication/types';
 
 /** PostgreSQL prefers an archived history file to these placeholders. */
 export async function reserveTimelines(
@@ -29,5 +34,23 @@ export async function removeUnusedReservations(dataDirectory: string): Promise<v
     .toReversed()) {
     if ((await readFile(join(directory, name), 'utf8')) !== RESERVED_HISTORY) return;
     await rm(join(directory, name));
+  }
+}
+
+/**
+ * PostgreSQL follows the newest history file in `pg_wal`, and cannot start if it has passed that timeline's
+ * fork. A server that is about to be promoted therefore drops such files. It does so only for reserved
+ * timelines, because the promotion must still skip their IDs.
+ */
+export async function removeMissedTimelines(
+  dataDirectory: string,
+  position: WalPosition,
+  reserved: number,
+): Promise<void> {
+  for (let timeline = reserved; timeline > position.timeline; timeline -= 1) {
+    const path = join(dataDirectory, 'pg_wal', timelineHistoryFileName(timeline));
+    const history = parseTimelineHistory((await readTextFileIfExists(path)) ?? '');
+    if (isInTimelineHistory(position, { timeline, history })) return;
+    await rm(path, { force: true });
   }
 }

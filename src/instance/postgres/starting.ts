@@ -127,8 +127,11 @@ export async function startStandby(
     if (stuck.signal.aborted && !signal.aborted) return;
     const isSuspicious =
       error instanceof OperatingError && PERMANENT_STREAMING_FAILURES.includes(error.code);
-    if (known !== null && isSuspicious) {
-      state.set({ rejoin: { ...known, replicationError: error.message } });
+    const task = state.values.assignment?.task;
+    // A diverged standby cannot start while it is detached either.
+    const rejoin = known ?? (task?.kind === 'standby' ? getRejoinState(null, task.upstream) : null);
+    if (rejoin !== null && isSuspicious) {
+      state.set({ rejoin: { ...rejoin, replicationError: error.message } });
     }
     throw error;
   } finally {

@@ -105,6 +105,12 @@ export const hasWalComparisonResult = ({
   isDivergenceRuledOut ||
   Object.keys(failed).length > 0;
 
+/** Whether a stopped standby must be compared with its upstream, rewound or recloned before it starts again. */
+export const needsUpstream = ({ comparison, replicationError, failed }: RejoinState): boolean =>
+  comparison === null
+    ? replicationError !== null
+    : comparison.kind !== 'aligned' || failed.start !== undefined;
+
 /**
  * Records the result of a WAL divergence check. If replication has failed twice with no divergence
  * found, the `start` method is marked as failed.

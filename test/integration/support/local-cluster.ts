@@ -109,13 +109,9 @@ export class LocalCluster<Name extends string> {
     await this.until(name, isStreaming);
   }
 
-  tellToFollow(name: Name, options: Partial<Assignment> = {}): void {
+  tellToFollow(name: Name): void {
     const rest = { slots: [], sync: null, restartFor: null };
-    this.leader.assign(
-      name,
-      { kind: 'standby', upstream: this.upstreamOf(name), ...rest },
-      options,
-    );
+    this.leader.assign(name, { kind: 'standby', upstream: this.upstreamOf(name), ...rest });
   }
 
   async stop(name: Name): Promise<void> {

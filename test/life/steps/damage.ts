@@ -23,6 +23,7 @@ import { findBackupFolder } from '../checks/retention';
 import { claimsWritable } from '../checks/writable';
 import { Difference, WAIT, type Life } from '../life';
 import { CLUSTER, LIST_BUCKET_EVERY_MS } from '../place/place';
+import { forceDiverged } from './lost-upstream';
 import {
   forceStarted,
   forceUnseen,
@@ -321,6 +322,7 @@ export const DAMAGING: Readonly<Record<string, Verb>> = {
   'promote-unseen': { weight: ordinarily(2), act: promoteUnseen },
   'force-unseen': { weight: ordinarily(1), act: forceUnseen },
   'force-started': { weight: ordinarily(1), act: forceStarted },
+  'force-diverged': { weight: ordinarily(1), act: forceDiverged },
   'start-by-hand': { weight: ordinarily(1), act: startByHand },
   'kill-writing': { weight: ordinarily(2), act: killWhileWriting },
   'damage-wal': { weight: ordinarily(3), act: damageWal },

@@ -13,7 +13,7 @@ import { mark, untilEverywhere } from './marks';
 const isStreaming = ({ servers }: ClusterStatus, server: string): boolean =>
   servers.some(({ name, streaming }) => name === server && streaming);
 
-const isRunning = ({ servers }: ClusterStatus, server: string): boolean =>
+export const isRunning = ({ servers }: ClusterStatus, server: string): boolean =>
   servers.some(({ name, state }) => name === server && state === 'running');
 
 /**
@@ -89,7 +89,11 @@ export async function promoteByHand(life: Life, random: Random): Promise<void> {
   );
 }
 
-async function switchTo(life: Life, target: string, ...flags: readonly string[]): Promise<void> {
+export async function switchTo(
+  life: Life,
+  target: string,
+  ...flags: readonly string[]
+): Promise<void> {
   const timeline = life.place.status()!.timeline!;
   await life.place.sessions.close();
   await life.type('promote', CLUSTER, target, '--yes', ...flags);
@@ -134,7 +138,7 @@ export async function promoteUnseen(life: Life, random: Random): Promise<void> {
   await switchTo(life, server);
 }
 
-const FORCED = ['--accept-data-loss', '--primary-is-dead'];
+export const FORCED = ['--accept-data-loss', '--primary-is-dead'];
 
 /** A restore reads a timeline's last segment from its successor, so only earlier ones can be mixed. */
 const FILL_SEGMENTS = `do $$ begin

@@ -13,7 +13,7 @@ import { type Verb } from './verb';
 type Side = 'newest' | 'rolled-back';
 
 /** Waits until new reports from these servers satisfy the condition. */
-async function untilReported(
+export async function untilReported(
   life: Life,
   goal: string,
   servers: readonly string[],
