@@ -513,7 +513,8 @@ function formerPrimaryTask(view: ClusterView, server: ServerView): AssignedTask 
     return wait(`${change.to ?? 'another server'} is being promoted`);
   }
   const { endsAt } = endOfOldPrimary(state, server.name);
-  return isStoppedCandidate(server, view) && !isShutDownAt(server.report?.postgres, endsAt)
+  const { postgres, needsUpstream = false } = server.report ?? {};
+  return isStoppedCandidate(server, view) && (needsUpstream || !isShutDownAt(postgres, endsAt))
     ? { kind: 'stop', because: 'the server may have to take over again', measuresWal: true }
     : null;
 }

@@ -108,14 +108,19 @@ describe('the forced promotion of a server that handed over in the last switchov
   } as const;
   const byHand = (report: Report['postgres']): Report['postgres'] =>
     ({ ...report, manualTimeline: 1 }) as Report['postgres'];
-  const taskOf = (postgres: Report['postgres']): unknown => {
+  const taskOf = (postgres: Report['postgres'], more: Partial<Report> = {}): unknown => {
     const { situation, state } = forcing({ lastChange });
-    const view = buildClusterView(withReport(situation, 'pg2', { postgres }), state);
+    const view = buildClusterView(withReport(situation, 'pg2', { postgres, ...more }), state);
     return findAssignment(view, 'pg2')?.task;
   };
 
   it('starts it as a standby if it has not run since', () => {
     expect(taskOf(stoppedReport('shut down', LSN))).to.include({ kind: 'standby', endsAt: LSN });
+  });
+
+  it('measures its WAL if that start has failed', () => {
+    const task = taskOf(stoppedReport('shut down', LSN), { needsUpstream: true });
+    expect(task).to.include({ kind: 'stop', measuresWal: true });
   });
 
   const CHANGES = {

@@ -292,7 +292,7 @@ function checkStandbyData(
     // primary's.
     const isFormer = report?.postgres.state === 'stopped' && !report.postgres.standbySignal;
     if (isFormer) return persistentBlocker(because);
-    return stray !== null && isForced(state, name)
+    return stray !== null && report?.postgres.state === 'stopped' && isForced(state, name)
       ? persistentBlocker(
           `${stray}, and cannot be started. Promote another server, or run: pgswarm restore ${spec.cluster} --latest`,
         )

@@ -111,7 +111,7 @@ export interface Report {
    * reported LSNs unreliable. Absent if no such WAL was detected.
    */
   readonly strayLsn?: Lsn;
-  /** Set if the server is stopped with consistent data, but will not start until its upstream answers. */
+  /** Set if the server is stopped and will not start until its upstream answers. */
   readonly needsUpstream?: true;
   /**
    * For a cascading standby, the name of its configured upstream, even if it is not currently

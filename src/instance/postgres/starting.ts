@@ -34,7 +34,11 @@ import {
   hasWalComparisonResult,
   getRejoinState,
 } from '../rejoin/rejoin-method';
-import { clearStaleTimelineWal, clearStaleWalBeforeStandbyStart } from '../rejoin/local-wal-check';
+import {
+  clearStaleTimelineWal,
+  clearStaleWalBeforeStandbyStart,
+  hasLeftRecordedLineage,
+} from '../rejoin/local-wal-check';
 import { configureUpstream } from './upstream';
 import { dataDirectory, spoolDirectoryPath } from '../volume/volume';
 
@@ -115,6 +119,7 @@ export async function startStandby(
   }
   // Discard streaming failures that occurred before this start.
   postgres.forgetStreamFailures();
+  const hasLeft = hasLeftRecordedLineage(context);
   const stuck = new AbortController();
   const watch = setInterval(() => {
     if (postgres.streamProblem !== null) stuck.abort();
@@ -125,13 +130,12 @@ export async function startStandby(
     });
   } catch (error) {
     if (stuck.signal.aborted && !signal.aborted) return;
-    const isSuspicious =
-      error instanceof OperatingError && PERMANENT_STREAMING_FAILURES.includes(error.code);
-    const task = state.values.assignment?.task;
-    // A diverged standby cannot start while it is detached either.
-    const rejoin = known ?? (task?.kind === 'standby' ? getRejoinState(null, task.upstream) : null);
-    if (rejoin !== null && isSuspicious) {
-      state.set({ rejoin: { ...rejoin, replicationError: error.message } });
+    if (error instanceof OperatingError && PERMANENT_STREAMING_FAILURES.includes(error.code)) {
+      const task = state.values.assignment?.task;
+      // A detached standby keeps trying, because an archive may return, unless it has diverged.
+      const isDiverged = task?.kind === 'standby' && (hasLeft || error.code === 'TimelineDiverged');
+      const rejoin = known ?? (isDiverged ? getRejoinState(null, task.upstream) : null);
+      if (rejoin !== null) state.set({ rejoin: { ...rejoin, replicationError: error.message } });
     }
     throw error;
   } finally {

@@ -12,7 +12,11 @@ import {
   getWalDirectory,
 } from './compare';
 import { clearMismatchedWalTail, loadUpstreamContext, type UpstreamContext } from './stray-wal';
-import { findForkPoint, type TimelineHistory } from '../../core/replication/timelines';
+import {
+  findForkPoint,
+  isInTimelineHistory,
+  type TimelineHistory,
+} from '../../core/replication/timelines';
 import { type Upstream } from '../../core/replication/types';
 import { discardAbandonedWal, discardWalLeftByRewind } from './abandoned-wal';
 
@@ -73,6 +77,17 @@ export async function clearStaleWalBeforeStandbyStart(
   }
   await walConsistency.begin(null);
   return await verifyAgainstUpstream(context, upstreamContext);
+}
+
+/** Whether a stopped server is known to have left the history of the primary's timeline. */
+export function hasLeftRecordedLineage(
+  context: ActionDependencies<'archive' | 'postgres' | 'state'>,
+): boolean {
+  const { report } = context.postgres;
+  const lineage = findRecordedLineage(context);
+  if (lineage === null || report.state !== 'stopped' || report.control === null) return false;
+  const { timeline, endLsn: lsn } = report.control;
+  return !isInTimelineHistory({ timeline, lsn }, lineage);
 }
 
 /** Returns the history of the timeline that the operator has recorded, if an archive has it. */
