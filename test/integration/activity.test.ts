@@ -4,6 +4,7 @@ import { chownSync, closeSync, openSync, rmSync, writeFileSync, writeSync } from
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { CLONE_APPLICATION_NAME } from '../../src/adapters/postgres/sql';
 import { Client } from 'pg';
 import {
   buildRetirementStatements,
@@ -302,7 +303,14 @@ describe('the activity of a server', function () {
     const { primary, standby, leader } = pair;
     await leader.until('pg2', isStreaming, PATIENCE_MS);
     const postmaster = primary.postmasterPid;
-    process.kill(Number(await sql('select pid from pg_stat_replication')), 'SIGSTOP');
+    process.kill(
+      Number(
+        await sql(
+          `select pid from pg_stat_replication where application_name <> '${CLONE_APPLICATION_NAME}'`,
+        ),
+      ),
+      'SIGSTOP',
+    );
     await sql('create table sent as select generate_series(1, 9) id');
     await eventually(async () => {
       expect(await standby.sql('select count(*) from sent', { database: 'app' })).to.equal('9');

@@ -7,6 +7,7 @@ import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { CLONE_APPLICATION_NAME } from '../../src/adapters/postgres/sql';
 import { compareLsn } from '../../src/core/postgres/lsn';
 import { slotName } from '../../src/core/names';
 import { type Report, type AssignedTask } from '../../src/core/protocol';
@@ -137,7 +138,11 @@ describe('a delayed standby', function () {
     );
     expect(report.postgres).to.include({ state: 'standby', receiver: null });
     expect(report.problem).to.equal(null);
-    expect(await pg1.sql('select count(*) from pg_stat_replication')).to.equal('1');
+    expect(
+      await pg1.sql(
+        `select count(*) from pg_stat_replication where application_name <> '${CLONE_APPLICATION_NAME}'`,
+      ),
+    ).to.equal('1');
     const slots =
       'select string_agg(slot_name, $$ $$ order by slot_name) from pg_replication_slots';
     expect(await pg1.sql(slots)).to.equal('pgswarm_pg1 pgswarm_pg2');

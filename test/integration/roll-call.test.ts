@@ -4,6 +4,7 @@
  * reported its exit.
  */
 import { expect } from 'chai';
+import { CLONE_APPLICATION_NAME } from '../../src/adapters/postgres/sql';
 import { compareLsn, type Lsn } from '../../src/core/postgres/lsn';
 import { lagBytes } from '../support/wal-distance';
 import { type Assignment, type Report, type AssignedTask } from '../../src/core/protocol';
@@ -61,7 +62,11 @@ describe('a standby that answers a roll call', () => {
     const later = await leader.until('pg2', (each) => each.sequence > sequence + 4);
     expect(receivedBy(later.report)).to.equal(received);
     expect(await rowsOn(pg2)).to.equal('0');
-    expect(await pg1.sql('select count(*) from pg_stat_replication')).to.equal('0');
+    expect(
+      await pg1.sql(
+        `select count(*) from pg_stat_replication where application_name <> '${CLONE_APPLICATION_NAME}'`,
+      ),
+    ).to.equal('0');
   });
 
   it('acknowledges no commits from the old primary, even after a restart', async () => {

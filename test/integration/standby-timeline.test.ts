@@ -8,6 +8,7 @@ import { readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { CLONE_APPLICATION_NAME } from '../../src/adapters/postgres/sql';
 import { readControlDataWithEndLsn } from '../../src/adapters/postgres/control-data';
 import { readStandbyControlData } from '../../src/adapters/postgres/standby-timeline';
 import { slotName } from '../../src/core/names';
@@ -174,7 +175,10 @@ describe("a crashed standby's timeline", () => {
     const standbys = NAMES.filter((name) => name !== primary);
     const pidsOf = async (name: Name, view: string): Promise<number[]> =>
       (await servers[name].sql(`select pid from ${view}`)).split('\n').map(Number);
-    const senders = await pidsOf(primary, 'pg_stat_replication');
+    const senders = await pidsOf(
+      primary,
+      `pg_stat_replication where application_name <> '${CLONE_APPLICATION_NAME}'`,
+    );
     const receivers = (
       await Promise.all(standbys.map((name) => pidsOf(name, 'pg_stat_wal_receiver')))
     ).flat();

@@ -2,6 +2,7 @@
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { CLONE_APPLICATION_NAME } from '../../src/adapters/postgres/sql';
 import { type Report } from '../../src/core/protocol';
 import { type FakeLeader } from './support/fake-leader';
 import { type InstanceProcess } from './support/instance-process';
@@ -48,7 +49,11 @@ describe('an edit of synchronous_standby_names', () => {
       await override(file);
       await leader.until('pg1', ({ syncOverride }) => syncOverride?.syncNames === '');
       await leader.until('pg1', isCleared);
-      expect(await pg1.sql('select sync_state from pg_stat_replication')).to.equal('quorum');
+      expect(
+        await pg1.sql(
+          `select sync_state from pg_stat_replication where application_name <> '${CLONE_APPLICATION_NAME}'`,
+        ),
+      ).to.equal('quorum');
     });
   }
 
@@ -58,7 +63,11 @@ describe('an edit of synchronous_standby_names', () => {
     await override('postgresql.auto.conf');
     leader.assign('pg1', primaryWith({ slots, sync }));
     await leader.until('pg1', isCleared);
-    expect(await pg1.sql('select sync_state from pg_stat_replication')).to.equal('quorum');
+    expect(
+      await pg1.sql(
+        `select sync_state from pg_stat_replication where application_name <> '${CLONE_APPLICATION_NAME}'`,
+      ),
+    ).to.equal('quorum');
   });
 
   it("is reported if the operator's own change of the setting activates it", async () => {
