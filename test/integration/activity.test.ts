@@ -4,7 +4,6 @@ import { chownSync, closeSync, openSync, rmSync, writeFileSync, writeSync } from
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { CLONE_APPLICATION_NAME } from '../../src/adapters/postgres/sql';
 import { Client } from 'pg';
 import {
   buildRetirementStatements,
@@ -18,6 +17,7 @@ import { settingsWith } from './support/assignments';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { Pair, type PairName } from './support/pair';
 import { isPrimary, isStreaming } from './support/reports';
+import { WAL_SENDERS } from './support/wal-senders';
 import { PAGE_CHECK_FILE } from '../../src/instance/postgres/page-checker';
 
 const PATIENCE_MS = 100_000;
@@ -303,14 +303,7 @@ describe('the activity of a server', function () {
     const { primary, standby, leader } = pair;
     await leader.until('pg2', isStreaming, PATIENCE_MS);
     const postmaster = primary.postmasterPid;
-    process.kill(
-      Number(
-        await sql(
-          `select pid from pg_stat_replication where application_name <> '${CLONE_APPLICATION_NAME}'`,
-        ),
-      ),
-      'SIGSTOP',
-    );
+    process.kill(Number(await sql(`select pid from ${WAL_SENDERS}`)), 'SIGSTOP');
     await sql('create table sent as select generate_series(1, 9) id');
     await eventually(async () => {
       expect(await standby.sql('select count(*) from sent', { database: 'app' })).to.equal('9');

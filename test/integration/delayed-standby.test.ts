@@ -7,7 +7,6 @@ import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { CLONE_APPLICATION_NAME } from '../../src/adapters/postgres/sql';
 import { compareLsn } from '../../src/core/postgres/lsn';
 import { slotName } from '../../src/core/names';
 import { type Report, type AssignedTask } from '../../src/core/protocol';
@@ -17,6 +16,7 @@ import { FakeLeader } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
 import { isPrimary } from './support/reports';
 import { settingsWith } from './support/assignments';
+import { WAL_SENDERS } from './support/wal-senders';
 
 const CLUSTER = 'orders';
 const SETTINGS = settingsWith({ hba: [] });
@@ -138,11 +138,7 @@ describe('a delayed standby', function () {
     );
     expect(report.postgres).to.include({ state: 'standby', receiver: null });
     expect(report.problem).to.equal(null);
-    expect(
-      await pg1.sql(
-        `select count(*) from pg_stat_replication where application_name <> '${CLONE_APPLICATION_NAME}'`,
-      ),
-    ).to.equal('1');
+    expect(await pg1.sql(`select count(*) from ${WAL_SENDERS}`)).to.equal('1');
     const slots =
       'select string_agg(slot_name, $$ $$ order by slot_name) from pg_replication_slots';
     expect(await pg1.sql(slots)).to.equal('pgswarm_pg1 pgswarm_pg2');

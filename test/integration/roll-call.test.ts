@@ -4,7 +4,6 @@
  * reported its exit.
  */
 import { expect } from 'chai';
-import { CLONE_APPLICATION_NAME } from '../../src/adapters/postgres/sql';
 import { compareLsn, type Lsn } from '../../src/core/postgres/lsn';
 import { lagBytes } from '../support/wal-distance';
 import { type Assignment, type Report, type AssignedTask } from '../../src/core/protocol';
@@ -14,6 +13,7 @@ import { type InstanceProcess } from './support/instance-process';
 import { primaryWith } from './support/assignments';
 import { isPrimary, isStreaming } from './support/reports';
 import { useSynchronousPair } from './support/synchronous-pair';
+import { WAL_SENDERS } from './support/wal-senders';
 
 const PAGE_BYTES = 8192;
 const LAST_CALL = { leaveUpstream: true, reportEveryMs: 250, ttlMs: 1000 } as const;
@@ -62,11 +62,7 @@ describe('a standby that answers a roll call', () => {
     const later = await leader.until('pg2', (each) => each.sequence > sequence + 4);
     expect(receivedBy(later.report)).to.equal(received);
     expect(await rowsOn(pg2)).to.equal('0');
-    expect(
-      await pg1.sql(
-        `select count(*) from pg_stat_replication where application_name <> '${CLONE_APPLICATION_NAME}'`,
-      ),
-    ).to.equal('0');
+    expect(await pg1.sql(`select count(*) from ${WAL_SENDERS}`)).to.equal('0');
   });
 
   it('acknowledges no commits from the old primary, even after a restart', async () => {

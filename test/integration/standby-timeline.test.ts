@@ -8,7 +8,6 @@ import { readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { CLONE_APPLICATION_NAME } from '../../src/adapters/postgres/sql';
 import { readControlDataWithEndLsn } from '../../src/adapters/postgres/control-data';
 import { readStandbyControlData } from '../../src/adapters/postgres/standby-timeline';
 import { slotName } from '../../src/core/names';
@@ -20,6 +19,7 @@ import { primaryWith, settingsWith } from './support/assignments';
 import { FakeLeader } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
 import { isPrimary, isStreaming } from './support/reports';
+import { WAL_SENDERS } from './support/wal-senders';
 
 const CLUSTER = 'orders';
 const NAMES = ['pg1', 'pg2', 'pg3'] as const;
@@ -175,10 +175,7 @@ describe("a crashed standby's timeline", () => {
     const standbys = NAMES.filter((name) => name !== primary);
     const pidsOf = async (name: Name, view: string): Promise<number[]> =>
       (await servers[name].sql(`select pid from ${view}`)).split('\n').map(Number);
-    const senders = await pidsOf(
-      primary,
-      `pg_stat_replication where application_name <> '${CLONE_APPLICATION_NAME}'`,
-    );
+    const senders = await pidsOf(primary, WAL_SENDERS);
     const receivers = (
       await Promise.all(standbys.map((name) => pidsOf(name, 'pg_stat_wal_receiver')))
     ).flat();

@@ -2,12 +2,12 @@
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { CLONE_APPLICATION_NAME } from '../../src/adapters/postgres/sql';
 import { type Report } from '../../src/core/protocol';
 import { type FakeLeader } from './support/fake-leader';
 import { type InstanceProcess } from './support/instance-process';
 import { slots, sync, useSynchronousPair } from './support/synchronous-pair';
 import { primaryWith } from './support/assignments';
+import { WAL_SENDERS } from './support/wal-senders';
 
 const EDIT = "synchronous_standby_names = ''\n";
 
@@ -49,11 +49,7 @@ describe('an edit of synchronous_standby_names', () => {
       await override(file);
       await leader.until('pg1', ({ syncOverride }) => syncOverride?.syncNames === '');
       await leader.until('pg1', isCleared);
-      expect(
-        await pg1.sql(
-          `select sync_state from pg_stat_replication where application_name <> '${CLONE_APPLICATION_NAME}'`,
-        ),
-      ).to.equal('quorum');
+      expect(await pg1.sql(`select sync_state from ${WAL_SENDERS}`)).to.equal('quorum');
     });
   }
 
@@ -63,11 +59,7 @@ describe('an edit of synchronous_standby_names', () => {
     await override('postgresql.auto.conf');
     leader.assign('pg1', primaryWith({ slots, sync }));
     await leader.until('pg1', isCleared);
-    expect(
-      await pg1.sql(
-        `select sync_state from pg_stat_replication where application_name <> '${CLONE_APPLICATION_NAME}'`,
-      ),
-    ).to.equal('quorum');
+    expect(await pg1.sql(`select sync_state from ${WAL_SENDERS}`)).to.equal('quorum');
   });
 
   it("is reported if the operator's own change of the setting activates it", async () => {
