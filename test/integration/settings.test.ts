@@ -270,6 +270,33 @@ describe('changing the settings of running servers', () => {
     expect(await pg2.sql('select count(*) from edits')).to.equal('3');
   });
 
+  it('replays such limits again after a crash, without blaming the assigned settings', async () => {
+    const edits = [{ max_connections: '70' }, { max_worker_processes: '20' }];
+    await restart('pg2', { ...SMALL, ...edits[0], ...edits[1] });
+    for (const edit of [...edits, {}]) {
+      await restart('pg1', { ...SMALL, ...edit });
+      await pg1.sql('insert into edits values (9)');
+      await untilReplayed();
+    }
+    const postmaster = pg2.postmasterPid;
+    process.kill(postmaster, 'SIGKILL');
+    const { report } = await leader.until(
+      'pg2',
+      (each) =>
+        isStreaming(each) &&
+        pg2.postmasterPid !== postmaster &&
+        (each.settings?.refused != null || pendingOf(each).includes('max_connections')),
+    );
+    expect(report.settings?.refused).to.equal(null);
+    expect(await pg2.sql('select count(*) from edits')).to.equal('6');
+    await leader.until('pg2', ({ settings }) => settings?.heldBack.length === 0);
+    await restart('pg2', SMALL);
+    expect([await connections(pg2), await pg2.sql('show max_worker_processes')]).to.deep.equal([
+      '40',
+      '8',
+    ]);
+  });
+
   it('does not return to an earlier durability when rolling back the settings', async () => {
     const names = ['synchronous_commit', 'fsync', 'full_page_writes'];
     await restart('pg1', { ...SMALL, ...Object.fromEntries(names.map((name) => [name, 'off'])) });

@@ -169,6 +169,28 @@ export async function startWithPreviousSettings(
   throw error;
 }
 
+/**
+ * Starts PostgreSQL, and raises a standby's limits whenever its WAL requires that. Replay resumes at the last
+ * restartpoint, so it can pass higher limits than the control file shows. PostgreSQL then stores them there and
+ * exits, which says nothing about the assigned settings. Returns whether a limit was raised.
+ */
+export async function startWithLimitsOfWal(
+  { environment }: ActionDependencies<'environment'>,
+  start: (isRetry: boolean) => Promise<void>,
+): Promise<boolean> {
+  const directory = dataDirectory(environment.dataVolume);
+  for (let isRetry = false; ; isRetry = true) {
+    try {
+      await start(isRetry);
+      return isRetry;
+    } catch (error) {
+      if (!(error instanceof OperatingError) || error.code !== 'ParameterTooLow') throw error;
+      const limits = await loadPrimaryParameterLimits(directory, environment.binDirectory);
+      if (!(await raiseHotStandbyLimits(directory, limits))) throw error;
+    }
+  }
+}
+
 const skipCheck = async (): Promise<void> => await Promise.resolve();
 
 /**

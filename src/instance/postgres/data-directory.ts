@@ -148,16 +148,17 @@ export async function readFallbackSettings(
   return { text, fallbacks: kept === null ? [] : listFallbackSettings(kept, text, version) };
 }
 
-/** Raises parameters such as `max_connections` on a standby to match the primary's values. */
+/** Raises parameters such as `max_connections` on a standby to the primary's values, and returns whether any was lower. */
 export async function raiseHotStandbyLimits(
   directory: string,
   primary: HotStandbyLimits,
-): Promise<void> {
+): Promise<boolean> {
   const path = join(directory, SETTINGS_FILE);
   const current = await readTextFileIfExists(path);
-  if (current === null) return;
+  if (current === null) return false;
   const raised = applyRequiredStandbyLimits(primary, current);
   if (raised !== current) await writeFileDurably(path, raised);
+  return raised !== current;
 }
 
 /** Whether the generated settings file exists. */

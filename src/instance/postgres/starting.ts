@@ -15,6 +15,7 @@ import { type Upstream } from '../../core/replication/types';
 import { hasNoDataDirectory } from '../../core/restore/lost-volume';
 import {
   applyAssignedSettings,
+  startWithLimitsOfWal,
   startWithPreviousSettings,
   getAssignedSettings,
 } from './configuration';
@@ -182,10 +183,13 @@ export async function startPostgres(
   const isRoleChangeImminent = task?.kind === 'standby' && task.isRoleChanging === true;
   await writeRecoveryConfig(directory, { isPrimary, isRoleChangeImminent });
   await clearStaleTimelineWal(context);
+  let hasRaisedLimits = false;
   const starting = async (how = {}): Promise<void> => {
     await prerequisite;
     await archive.manualPromotions.expectRole(isStandby ? 'standby' : 'primary');
-    await postgres.start(signal, { ...options, ...how });
+    hasRaisedLimits = await startWithLimitsOfWal(context, (isRetry) =>
+      postgres.start(signal, { ...options, ...how, ...(isRetry && { hasOtherSettings: true }) }),
+    );
   };
   const sync = task?.kind === 'primary' || task?.kind === 'standby' ? task.sync : null;
   // Keep the existing `synchronous_standby_names` until the operator sends an assignment.
@@ -213,6 +217,8 @@ export async function startPostgres(
     if (options.isClientAccessDisabled === true) throw error;
     await startWithPreviousSettings(context, error, { starting, signal });
   }
+  // Applying the settings again reports the restart that lowers those limits.
+  if (hasRaisedLimits) state.set({ settingsApplied: null });
   await saveFallbackSettings(directory);
 }
 
