@@ -116,6 +116,7 @@ export class Instance {
       promiseLeftMs: () => this.#promiseLeftMs,
       isSelfRenewalOver: () => this.#lease.isSelfRenewalOver,
       hasSeenReload: () => this.#runtime.postgres.hasSeenReload,
+      lacksWal: () => this.#runtime.postgres.lacksWal,
       ownAddress: options.ownAddress,
     });
     this.#runtime = options.assemble(this.#state, () => this.#changed());

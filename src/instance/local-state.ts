@@ -165,6 +165,8 @@ export interface LocalStateOptions {
   readonly isSelfRenewalOver?: () => boolean;
   /** Whether the `pending_restart` flags have been read since the last configuration reload. */
   readonly hasSeenReload: () => boolean;
+  /** Whether the last start ran out of WAL before it reached a consistent state. */
+  readonly lacksWal?: () => boolean;
   /** Returns this server's address on the cluster network. */
   readonly ownAddress: (subnet: string) => string | null;
 }
@@ -500,6 +502,7 @@ export class LocalState {
       obeys,
       ...(strayLsn === undefined ? {} : { strayLsn }),
       ...(this.#isStranded(postgres) && { needsUpstream: true }),
+      ...this.#inconsistency(),
       ...(reclonedFor === undefined ? {} : { reclonedFor }),
       ...(through === undefined ? {} : { follows: through.server }),
       volume,
@@ -527,6 +530,11 @@ export class LocalState {
       ...(synchronizedSlots === null ? {} : { subscribersAwait: synchronizedSlots }),
       ...(interruptions.length === 0 ? {} : { interruptions }),
     };
+  }
+
+  #inconsistency(): Pick<Report, 'inconsistency'> {
+    if (this.#values.markers.isRewindInterrupted) return { inconsistency: 'rewind-interrupted' };
+    return this.#options.lacksWal?.() === true ? { inconsistency: 'wal-missing' } : {};
   }
 
   #isStranded(postgres: PostgresReport): boolean {

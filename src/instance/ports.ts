@@ -26,6 +26,7 @@ export type PostgresPort = Pick<
   | 'isClientAccessDisabled'
   | 'mayWrite'
   | 'hasRun'
+  | 'lacksWal'
   | 'pollIntervalMs'
   | 'inspect'
   | 'refreshStatus'

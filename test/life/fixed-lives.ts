@@ -171,6 +171,24 @@ const HUNTS: readonly FixedLife[] = [
     'full.1 commit.1 force-diverged.1 commit.2 force-diverged.2 commit.3 verify.1 latest.1',
   ),
   found(
+    'forced-half-rewound',
+    'the primary is lost during the rewind of the only other server, whose promotion is then forced',
+    '2,18,asynchronous,none,none',
+    'full.1 commit.1 force-half-rewound.1 commit.2 force-half-rewound.2 commit.3 verify.1',
+  ),
+  found(
+    'forced-inconsistent',
+    'the primary is lost just after the rewind of the only other server, whose promotion is then forced',
+    '2,17,asynchronous,none,none',
+    'full.1 commit.1 force-inconsistent.1 commit.2 force-inconsistent.2 commit.3 verify.1',
+  ),
+  found(
+    'half-rewound-primary',
+    'the only server has an interrupted rewind, and is restored in place',
+    SINGLE,
+    'full.1 commit.1 half-rewound.1 commit.2 half-rewound.2 commit.3 kill.1',
+  ),
+  found(
     'fast-clock',
     "the operator's clock is ahead",
     SINGLE,

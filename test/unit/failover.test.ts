@@ -1131,7 +1131,7 @@ describe('failover', () => {
     );
   });
 
-  it('says what to do if the forced promotion of such a standby cannot start it', () => {
+  it('does not wait for such a standby if its forced promotion cannot start it', () => {
     const postgres = { ...stoppedReport('shut down in recovery'), standbySignal: true };
     const stopped = withReport(answered, 'pg2', { postgres, strayLsn: '0/3000060' });
     const request = {
@@ -1145,7 +1145,7 @@ describe('failover', () => {
       buildClusterView(stopped, { ...stopped.state!, request }),
     );
     expect(rejected[0]).to.include({ server: 'pg2', isTransient: false });
-    expect(rejected[0]?.because).to.match(/never wrote.* pgswarm restore \w+ --latest$/);
+    expect(rejected[0]?.because).to.match(/never wrote.* cannot be started$/);
   });
 });
 

@@ -100,6 +100,7 @@ describe('an instance', () => {
     const postgres = {
       ...{ report: stopped, externalReport: stopped, details: null, hasSeenReload: true },
       ...{ queryProblem: null, streamProblem: null, mayWrite: false, hasRun: true },
+      lacksWal: false,
       inspect: async () => await Promise.resolve(),
       stop: async () => await Promise.resolve((isStopped = true)),
     } as unknown as PostgresPort;

@@ -9,6 +9,7 @@ import {
   buildPendingPromotion,
   buildTimelineFields,
 } from '../../src/core/failover/pending-promotion';
+import { describeForcedPromotion } from '../../src/core/failover/forced-promotion';
 import { type ControlData, type Report } from '../../src/core/protocol';
 import { type ClusterView } from '../../src/core/situation';
 import { type ClusterState } from '../../src/core/state';
@@ -150,6 +151,36 @@ describe('the promotion of a server that was stopped for a rejoin', () => {
 
   it('waits for a standby that can start, because it may find more WAL', () => {
     expect(findAssignment(viewOf({ postgres: standby }), 'pg2')?.task.kind).to.equal('standby');
+  });
+
+  for (const inconsistency of ['rewind-interrupted', 'wal-missing'] as const) {
+    it(`is rejected if its data is inconsistent (${inconsistency}), in every state`, () => {
+      const starting = { state: 'starting', recoveryBytes: null } as const;
+      for (const postgres of [standby, stoppedReport('shut down', LSN), starting]) {
+        const view = viewOf({ postgres, needsUpstream: true, inconsistency });
+        const { eligible, rejected } = evaluateFailoverCandidates(view);
+        expect(eligible).to.deep.equal([]);
+        expect(rejected[0]).to.include({ server: 'pg2', isTransient: false });
+        expect(rejected[0]?.because).to.include('its data directory');
+        // The server must keep trying to rejoin, because the primary may return.
+        expect(findAssignment(view, 'pg2')?.task.kind).to.equal('standby');
+      }
+    });
+  }
+
+  it('gives way to a restore into a new cluster only if no reporting server has usable data', () => {
+    const advise = (report: Partial<Report>, isPrimaryLost: boolean): string => {
+      const view = viewOf({ postgres: standby, ...report }, { request: null });
+      const lost = { ...view.primary!, report: null };
+      const servers = view.servers.map((each) => (each === view.primary ? lost : each));
+      return describeForcedPromotion(isPrimaryLost ? { ...view, primary: lost, servers } : view);
+    };
+    const restore = /restore the archive of pg2 .* into a new cluster/;
+    expect(advise({ inconsistency: 'wal-missing' }, true)).to.match(restore);
+    expect(advise({ strayLsn: LSN }, true)).to.match(restore);
+    expect(advise({ volume: { kind: 'empty' } }, true)).to.match(restore);
+    expect(advise({ inconsistency: 'wal-missing' }, false)).not.to.match(restore);
+    expect(advise({}, true)).to.include('--primary-is-dead');
   });
 
   it('is never automatic', () => {

@@ -282,23 +282,28 @@ describe('an in-place restore', () => {
   });
 
   it('terminates from any state and never deletes the only copy of the data', () => {
-    const { data, rubbish, restored, before } = RESTORE_FILE_NAMES;
+    const { data, rubbish, restored, before, rewinding } = RESTORE_FILE_NAMES;
     const phases: readonly (RestorePhase | null)[] = [
       ...[null, 'swapping', 'restored', 'going back', 'accepting'],
     ] as const;
     for (const phaseAtFirst of phases) {
-      for (let bits = 0; bits < 16; bits += 1) {
-        let names: readonly string[] = [data, rubbish, restored, before].filter(
+      for (let bits = 0; bits < 32; bits += 1) {
+        let names: readonly string[] = [data, rubbish, restored, before, rewinding].filter(
           (_, index) => (bits & (1 << index)) !== 0,
         );
         const hadData = names.includes(data);
+        // The marker of an interrupted rewind must last exactly as long as the original data.
+        const keepsMarker = names.includes(rewinding) && phaseAtFirst !== 'accepting';
         let phase = phaseAtFirst;
         for (let steps = 0; ; steps += 1) {
           expect(steps, `${String(phaseAtFirst)} ${names.join(' ')}`).to.be.below(10);
           const step = nextRestoreStep(names, phase);
           if (step === null) break;
           if (step.kind === 'note restored') phase = 'restored';
-          if (step.kind === 'forget note') phase = null;
+          if (step.kind === 'forget note') {
+            expect(names.includes(rewinding)).to.equal(keepsMarker);
+            phase = null;
+          }
           if (step.kind === 'remove') {
             names = names.filter((name) => name !== RESTORE_FILE_NAMES[step.name]);
           }
@@ -313,6 +318,7 @@ describe('an in-place restore', () => {
           }
         }
         if (hadData) expect(names).to.include(data);
+        expect(names.includes(rewinding)).to.equal(keepsMarker);
       }
     }
   });

@@ -8,6 +8,8 @@ import { OperatingError } from '../../core/errors';
 import { formatDuration } from '../../core/spec/quantities';
 import { buildSwitchoverWarnings } from '../../core/replication/subscribers';
 import { findSwitchoverBlocker } from '../../core/failover/switchover-blocker';
+import { describeForcedPromotion } from '../../core/failover/forced-promotion';
+import { describeUnusableData } from '../../core/failover/unusable-data';
 import { usesSharedStorage } from '../../core/shared-storage/shared-storage';
 import { type ServerView, type ClusterView } from '../../core/situation';
 import { type ClusterState, type PromotionRequest } from '../../core/state';
@@ -54,6 +56,10 @@ export async function run(
   assertCanPromote(loaded.view, server);
   if (loaded.view.state.primary === server) return withdrawPendingRequest(ports, loaded, server);
   assertNotRemoved(loaded.view, server);
+  const unusable = findUnusableTarget(loaded, server);
+  if (unusable !== null) {
+    throw createCommandError(unusable.reason, `Cannot promote ${server}: ${unusable.message}.`);
+  }
   const warning = promotionWarning(loaded.view, server, options);
   if (warning !== null && options.yes !== true) {
     await requireConfirmation(ports, { warning, expectedInput: server });
@@ -109,6 +115,14 @@ function assertCanPromote(
       `Cannot promote ${server}: it has no data yet. See: pgswarm status ${cluster}`,
     );
   }
+}
+
+/** While the primary is running, such a server is repaired, and the switchover waits for that. */
+function findUnusableTarget({ view }: LoadedCluster, server: string): BlockingProblem | null {
+  const target = view.servers.find(({ name }) => name === server);
+  const because = target === undefined ? null : describeUnusableData(target);
+  if (because === null || view.primary?.asPrimary != null) return null;
+  return { reason: 'NoData', message: because + describeForcedPromotion(view) };
 }
 
 // ── warnings to confirm ──────────────────────────────────────────────────────────────────────
@@ -178,7 +192,10 @@ async function waitUntilPrimary(
         findAbortedSwitchover(loaded, to) ??
         findCancelledRequest(loaded, request) ??
         findFailedPromotion(loaded, request) ??
-        afterGracePeriod(findPromotionBlocker(loaded), getServerState(loaded.status, to)),
+        afterGracePeriod(
+          findUnusableTarget(loaded, to) ?? findPromotionBlocker(loaded),
+          getServerState(loaded.status, to),
+        ),
     });
   } catch (error) {
     const state = await withdrawRequest(ports, cluster, request);

@@ -257,7 +257,11 @@ async function waitForRestoreEnd(
 const hasNoData = ({ servers }: LoadedCluster['view']): boolean =>
   servers.every(({ volume }) => hasNoDataDirectory(volume));
 
-const UNSTARTABLE: readonly Reason[] = ['RecoveryImpossible', 'ControlDataUnreadable'];
+const UNSTARTABLE: readonly Reason[] = [
+  'RecoveryImpossible',
+  'ControlDataUnreadable',
+  'RewindCutShort',
+];
 
 interface RestoreGoal {
   readonly goalDescription: string;

@@ -25,6 +25,7 @@ import { areEnoughPeersReporting } from './fencing-quorum';
 import { wasPromotedByHand } from './manual-timelines';
 import { findTermStart, findStoppedCandidateEnd, isForced } from './pending-promotion';
 import { getConfirmedLsns, lastKnownPrimaryLsn } from './primary-position';
+import { describeUnusableData } from './unusable-data';
 import { failoverPriority } from './priority';
 import { describeDiskFault } from '../servers/disk-health';
 import { hasSupersededData } from '../major-upgrade/superseded-data';
@@ -201,6 +202,7 @@ function checkAvailability(server: ServerView, view: ClusterView): PromotionBloc
   const because =
     findDataVolumeProblem(server, view) ??
     describeDiskFault(server) ??
+    describeUnusableData(server) ??
     checkManualPromotion(server, view.state);
   return because === null ? null : persistentBlocker(because);
 }
@@ -281,28 +283,23 @@ function checkRollCall(server: ServerView, { state, nowMs }: ClusterView): Promo
 }
 
 function checkStandbyData(
-  { name, asStandby, report }: ServerView,
-  { spec, state }: ClusterView,
+  { asStandby, report }: ServerView,
+  { state }: ClusterView,
 ): PromotionBlocker | null {
-  const stray = checkStrayWal(report?.strayLsn);
   if (asStandby === null) {
     const activity = report?.busy ?? report?.postgres.state ?? 'unknown';
     const because = `the server is not running as a standby (state: ${activity})`;
     // A former primary cannot start as a standby until it has compared its WAL with the current
     // primary's.
     const isFormer = report?.postgres.state === 'stopped' && !report.postgres.standbySignal;
-    if (isFormer) return persistentBlocker(because);
-    return stray !== null && report?.postgres.state === 'stopped' && isForced(state, name)
-      ? persistentBlocker(
-          `${stray}, and cannot be started. Promote another server, or run: pgswarm restore ${spec.cluster} --latest`,
-        )
-      : transientBlocker(because);
+    return isFormer ? persistentBlocker(because) : transientBlocker(because);
   }
   if (asStandby.systemIdentifier !== state.systemIdentifier) {
     return persistentBlocker(
       `the server contains a different database cluster (system identifier ${asStandby.systemIdentifier})`,
     );
   }
+  const stray = checkStrayWal(report?.strayLsn);
   return stray === null || state.request?.acceptsLoss === true ? null : persistentBlocker(stray);
 }
 

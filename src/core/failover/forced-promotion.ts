@@ -1,15 +1,39 @@
 /** Names the command that replaces a primary when the operator cannot do so safely. */
-import { type ClusterView } from '../situation';
+import { hasNoDataDirectory } from '../restore/lost-volume';
+import { usesSharedStorage } from '../shared-storage/shared-storage';
+import { type ClusterView, type ServerView } from '../situation';
 import {
   describeUnconfirmedPeers,
   detectPrimaryFailure,
   isPrimaryNodeDown,
 } from './primary-failure';
 import { evaluateFailoverCandidates } from './candidates';
+import { describeUnusableData } from './unusable-data';
+
+/**
+ * Finds a server whose archive is the only way out, because no reporting server has usable data. An in-place
+ * restore is no alternative, because it needs a primary that reports and is not being promoted.
+ */
+function findLastArchive(view: ClusterView): ServerView | undefined {
+  const { state, primary, servers } = view;
+  if (usesSharedStorage(view)) return undefined;
+  if (primary?.report != null && state.change?.phase !== 'promoting') return undefined;
+  const isUnusable = (server: ServerView): boolean =>
+    describeUnusableData(server) !== null ||
+    hasNoDataDirectory(server.volume) ||
+    (server === primary && server.report?.problem != null);
+  const reporting = servers.filter(({ report }) => report !== null);
+  return reporting.every(isUnusable) ? reporting[0] : undefined;
+}
 
 /** Returns a sentence to append to a message, or an empty string if there is no other server. */
-export function describeForcedPromotion({ spec, state, primary, servers }: ClusterView): string {
+export function describeForcedPromotion(view: ClusterView): string {
+  const { spec, state, primary, servers } = view;
   if (servers.length < 2) return '';
+  const last = findLastArchive(view);
+  if (last !== undefined) {
+    return `. If no server with usable data returns, restore the archive of ${last.name} or an off-site copy into a new cluster (spec.bootstrap.restore)`;
+  }
   const name = state.primary ?? 'the primary';
   // Not even a forced promotion starts a fenced server.
   if (servers.every((each) => each === primary || state.fenced.includes(each.name))) {

@@ -123,6 +123,7 @@ export function isStoppedCandidate(
   if (report?.postgres.state !== 'stopped' || primary?.asPrimary != null) return false;
   const reclone = state.reclones?.[name];
   if (reclone?.isRequired === true || report.restored !== null) return false;
+  if (report.inconsistency !== undefined) return false;
   const { standbySignal } = report.postgres;
   if (isForced(state, name)) return !standbySignal || report.needsUpstream === true;
   return !standbySignal && reclone === undefined && findTermStart(state)?.fallback === name;

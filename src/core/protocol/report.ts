@@ -113,6 +113,8 @@ export interface Report {
   readonly strayLsn?: Lsn;
   /** Set if the server is stopped and will not start until its upstream answers. */
   readonly needsUpstream?: true;
+  /** Why the data directory cannot reach a consistent state on its own. Absent before 0.5.0. */
+  readonly inconsistency?: 'rewind-interrupted' | 'wal-missing';
   /**
    * For a cascading standby, the name of its configured upstream, even if it is not currently
    * streaming. Absent for other servers.

@@ -8,6 +8,7 @@
  *     pgdata.restored           a complete copy that is about to replace pgdata
  *     pgdata                    the active data directory
  *     pgdata.before-restore     the original data directory, kept for undo
+ *     rewinding                 marks the original as unusable, and is deleted with it
  *
  * Every step is crash-safe. The next step depends only on which directories exist and on the phase
  * in the journal, so the restore can resume after a crash. The journal is authoritative: a restored
@@ -24,6 +25,7 @@ export const RESTORE_FILE_NAMES = {
   restored: 'pgdata.restored',
   before: 'pgdata.before-restore',
   note: 'restore.json',
+  rewinding: 'rewinding',
 } as const;
 
 /**
@@ -56,7 +58,7 @@ export interface RestoreJournal {
   readonly hasNoOriginal?: true;
 }
 
-type Name = 'data' | 'rubbish' | 'restored' | 'before';
+type Name = 'data' | 'rubbish' | 'restored' | 'before' | 'rewinding';
 
 export type RestoreStep =
   | { readonly kind: 'rename'; readonly from: Name; readonly to: Name }
@@ -82,7 +84,7 @@ const NEXT: Readonly<Record<RestorePhase | 'none', (has: Has) => RestoreStep | n
     return has('data') ? discardData(has) : rename('before', 'data');
   },
   accepting: (has) =>
-    removeFirst(['before', 'restored', 'rubbish'], has) ?? { kind: 'forget note' },
+    removeFirst(['before', 'rewinding', 'restored', 'rubbish'], has) ?? { kind: 'forget note' },
 };
 
 /** The next step for the given directory entries, or null if there is nothing left to do. */

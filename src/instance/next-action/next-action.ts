@@ -58,7 +58,7 @@ function findBlockingProblem({ task, volume, markers }: LocalServerState): Serve
   if (EMPTY_VOLUME_TASKS.includes(task.kind)) return null;
   if (volume.kind === 'tagged') {
     if (task.kind === 'standby') return foreignUpstream(volume.tag, task.upstream);
-    return markers.isRewindInterrupted ? HALF_REWOUND : null;
+    return markers.isRewindInterrupted && task.kind !== 'restored' ? HALF_REWOUND : null;
   }
   const message = `could not start PostgreSQL as a ${task.kind} server: the data volume is empty`;
   return { reason: 'VolumeEmpty', message };

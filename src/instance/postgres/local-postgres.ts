@@ -69,6 +69,7 @@ import {
   isStreamingFailureMessage,
   StreamingFailureTracker,
 } from './stream-failures';
+import { trackConsistency, type Consistency } from './consistency';
 import { SubscriptionErrorLog } from './subscription-errors';
 import { WarmStandbyObserver } from './warm-observer';
 
@@ -158,6 +159,7 @@ export class LocalPostgres {
   #mayWrite = false;
   #isClientAccessDisabled = false;
   #recoveryBytes: number | null = null;
+  #consistency: Consistency = 'replaying';
   #hasRun = false;
   /** Number of consecutive crashes. */
   #crashes = 0;
@@ -286,6 +288,11 @@ export class LocalPostgres {
     );
   }
 
+  /** Whether the last start ran out of WAL before it reached a consistent state. */
+  get lacksWal(): boolean {
+    return this.#consistency === 'out of WAL';
+  }
+
   /** False if the data directory is a fresh copy that has never been started. */
   get hasRun(): boolean {
     return this.#hasRun;
@@ -369,6 +376,7 @@ export class LocalPostgres {
     this.#isStopRequested = false;
     this.#messages.clear();
     this.#streamFailures.clear();
+    this.#consistency = 'replaying';
     const onLog = (entry: LogEntry): void => this.#handleLogEntry(entry);
     const onMessage = (entry: LogEntry): void => {
       if (isStreamingFailureMessage(entry) || isStreamingEndMessage(entry)) {
@@ -624,6 +632,7 @@ export class LocalPostgres {
     const readiness = await postmaster.ready(isStandby);
     clearTimeout(slow);
     if (readiness === null) return;
+    this.#consistency = 'reached';
     await (readiness === 'warm' ? this.#warm : this.#observer).begin();
     if (postmaster.hasExited) this.#endObserving();
     else if (this.#phase === 'starting') this.#enter('running');
@@ -725,6 +734,7 @@ export class LocalPostgres {
     const { severity, level, message, fields } = entry;
     const nowMs = performance.now();
     this.#messages.add(entry);
+    this.#consistency = trackConsistency(this.#consistency, entry);
     this.subscriptionErrors.add(entry, nowMs);
     this.incidents.add(entry, nowMs);
     if (isCrashRestartMessage(entry)) {

@@ -35,9 +35,10 @@ export async function findUnconfirmedEnd(
     newestTimelineHistory(contents.histories),
     contents,
   );
-  const { before, data, note } = RESTORE_FILE_NAMES;
+  const { before, data, note, rewinding } = RESTORE_FILE_NAMES;
   const original = (await pathExists(join(volume, note))) ? before : data;
   const end = latestPosition({ timeline, lsn }, ...reached);
+  if (await pathExists(join(volume, rewinding))) return end;
   return (await reachesPosition(join(volume, original, 'pg_wal'), end, archive.database))
     ? null
     : end;

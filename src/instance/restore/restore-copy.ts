@@ -348,6 +348,8 @@ export async function archiveRemainingWal({
   archive,
   postgres: { report },
 }: ActionDependencies<'archive' | 'environment' | 'postgres'>): Promise<void> {
+  // pg_rewind may have left partly copied segments. The server's own WAL was saved before it began.
+  if ((await readVolumeMarkers(environment.dataVolume)).isRewindInterrupted) return;
   const failTo =
     (what: string) =>
     (error: unknown): never => {

@@ -64,7 +64,7 @@ const NEXT = 'pgdata.next';
 const OLD = 'pgdata.old';
 /** Marks `pgdata.old` as incomplete while it is being deleted. The marker is deleted last. */
 const DELETING = 'pgswarm-deleting';
-const REWINDING = 'rewinding';
+const REWINDING = RESTORE_FILE_NAMES.rewinding;
 const STRAY = 'stray';
 const TERM = 'primary-term';
 /**
@@ -269,6 +269,7 @@ export async function readVolumeMarkers(volume: string): Promise<VolumeMarkers> 
   const losslessTerm = await readLosslessTerm(volume);
   const keptData = await readKeptData(volume);
   const syncOverride = await readSyncOverride(volume);
+  const restored = (await readRestoreState(volume))?.id ?? null;
   return {
     ...(syncOverride === null ? {} : { syncOverride }),
     ...(keptData === null ? {} : { keptData }),
@@ -277,9 +278,10 @@ export async function readVolumeMarkers(volume: string): Promise<VolumeMarkers> 
     ...(strayLsn === undefined ? {} : { strayLsn }),
     ...(reclonedFor === undefined ? {} : { reclonedFor }),
     hasOldCopy: names.includes(OLD),
-    isRewindInterrupted: names.includes(REWINDING),
+    // During a restore, the marker describes the original data directory, which has been set aside.
+    isRewindInterrupted: names.includes(REWINDING) && restored === null,
     primaryTerm: Number.isSafeInteger(term) ? term : null,
-    restored: (await readRestoreState(volume))?.id ?? null,
+    restored,
   };
 }
 

@@ -7,6 +7,7 @@ import {
   rmSync,
   statSync,
   truncateSync,
+  writeFileSync,
   writeSync,
 } from 'node:fs';
 import { chown, mkdir } from 'node:fs/promises';
@@ -23,6 +24,7 @@ import { findBackupFolder } from '../checks/retention';
 import { claimsWritable } from '../checks/writable';
 import { Difference, WAIT, type Life } from '../life';
 import { CLUSTER, LIST_BUCKET_EVERY_MS } from '../place/place';
+import { forceHalfRewound, forceInconsistent } from './interrupted-rewind';
 import { forceDiverged } from './lost-upstream';
 import {
   forceStarted,
@@ -206,6 +208,44 @@ async function loseWal(life: Life): Promise<void> {
   await restoreLatest(life);
 }
 
+/**
+ * Leaves the primary as an interrupted rewind would, with a partly copied segment that awaits archiving. A
+ * cluster has such a primary if it was recreated on that volume.
+ */
+async function leaveHalfRewound(life: Life, random: Random): Promise<void> {
+  const { place, primary, standbys } = life;
+  if (!(await untilClaimed(life, await mark(life), listCopies(life)))) return;
+  const [next] = await life.sql(
+    'app',
+    'select pg_walfile_name(pg_current_wal_lsn() + 64e6) as name',
+  );
+  await place.sessions.close();
+  const restart = await place.swarm.takeDown(primary);
+  life.say(`leaving an interrupted rewind on ${primary}`);
+  const name = String(next!['name']);
+  for (const file of [
+    'rewinding',
+    `pgdata/pg_wal/${name}`,
+    `pgdata/pg_wal/archive_status/${name}.ready`,
+  ]) {
+    writeFileSync(join(dataVolume(life, primary), file), 'partial');
+  }
+  restart();
+  if (standbys.length > 0) {
+    await life.until('a failover', (status) => hasFailedOver(status, primary));
+    return;
+  }
+  await life.until('the outage', (status) => !claimsWritable(status));
+  if (random.chance(0.5)) {
+    await life.type('restore', CLUSTER, '--latest', '--yes', ...WAIT);
+    const { text } = await life.attempt('restore', CLUSTER, '--undo', ...WAIT);
+    if (!/no server can start: .*interrupted rewind/s.test(text)) {
+      throw new Difference(`the undo did not report that the original data is unusable:\n${text}`);
+    }
+  }
+  await restoreLatest(life);
+}
+
 /** Recreates the directory in the data directory, and in the one that a restore has set aside. */
 export async function repair(life: Life): Promise<void> {
   const { unstartable, ...model } = life.model;
@@ -318,11 +358,14 @@ export const DAMAGING: Readonly<Record<string, Verb>> = {
   'lose-wal': { weight: unlessDamaged, act: loseWal },
   'lose-tail': { weight: unlessDamaged, act: loseTail },
   'lose-data': { weight: unlessDamaged, act: loseData },
+  'half-rewound': { weight: unlessDamaged, act: leaveHalfRewound },
   'promote-by-hand': { weight: ordinarily(2), act: promoteByHand },
   'promote-unseen': { weight: ordinarily(2), act: promoteUnseen },
   'force-unseen': { weight: ordinarily(1), act: forceUnseen },
   'force-started': { weight: ordinarily(1), act: forceStarted },
   'force-diverged': { weight: ordinarily(1), act: forceDiverged },
+  'force-half-rewound': { weight: ordinarily(1), act: forceHalfRewound },
+  'force-inconsistent': { weight: ordinarily(1), act: forceInconsistent },
   'start-by-hand': { weight: ordinarily(1), act: startByHand },
   'kill-writing': { weight: ordinarily(2), act: killWhileWriting },
   'damage-wal': { weight: ordinarily(3), act: damageWal },

@@ -6,7 +6,7 @@ import { FORCED, isRunning, switchTo } from './manual-promotions';
 import { mark, untilEverywhere } from './marks';
 import { untilReported } from './rollbacks';
 
-async function takeDownPrimary(life: Life): Promise<() => void> {
+export async function takeDownPrimary(life: Life): Promise<() => void> {
   const { place, primary } = life;
   await place.sessions.close();
   const restart = await place.swarm.takeDown(primary);

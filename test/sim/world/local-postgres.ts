@@ -106,6 +106,7 @@ export class SimLocalPostgres implements PostgresPort {
   readonly isClientAccessDisabled = false;
 
   readonly hasRun = true;
+  readonly lacksWal = false;
 
   get mayWrite(): boolean {
     return this.#mayWrite;
