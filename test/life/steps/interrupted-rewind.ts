@@ -13,7 +13,7 @@ import { Difference, type Life } from '../life';
 import { CLUSTER } from '../place/place';
 import { isWell } from '../settle';
 import { takeDownPrimary } from './lost-upstream';
-import { FORCED, switchTo } from './manual-promotions';
+import { FORCED, isRunning, switchTo } from './manual-promotions';
 import { mark, untilEverywhere } from './marks';
 import { untilReported } from './rollbacks';
 
@@ -59,10 +59,12 @@ const loseLastWal: Interruption = async (life, former, start) => {
   const container = swarm.container(former);
   const directory = String(settings!['data_directory']);
   const manager = await container.run('timeout', '120', 'sh', '-c', script, directory);
-  const restart = await swarm.takeDown(life.primary);
+  const { primary } = life;
+  const restart = await swarm.takeDown(primary);
   await writing;
   await life.place.sessions.close();
   await container.run('sh', '-c', `kill -CONT ${manager}`);
+  await life.until('the primary to fail', (status) => !isRunning(status, primary));
   await untilReported(
     life,
     `${former} to start`,
