@@ -1111,6 +1111,43 @@ describe('failover', () => {
     ]);
   });
 
+  it('prefers a standby with free disk space, unless it has less WAL', () => {
+    const best = (situation: ClusterSnapshot): string | undefined =>
+      evaluateFailoverCandidates(buildClusterView(situation, situation.state!)).eligible[0]?.server
+        .name;
+    expect(best(answered)).to.equal('pg2');
+    expect(best(withRoom(answered, 'pg2', 1e6))).to.equal('pg3');
+    expect(best(withRoom(answering(answered, 'pg2', far), 'pg2', 1e6))).to.equal('pg2');
+  });
+
+  describe('whose promotion is forced', () => {
+    const request = { to: 'pg2', at: trio.now, by: 'ada', acceptsLoss: true, primaryIsDead: true };
+    const forced = withState(answered, { request });
+
+    it('names its problem instead of the same command if it cannot start', () => {
+      const { because } = decide(
+        withReport(forced, 'pg2', {
+          postgres: { ...stoppedReport('in archive recovery'), standbySignal: true },
+          problem: { reason: 'DataVolumeFull', message: 'the data volume is full' },
+        }),
+      );
+      expect(because).to.include('the data volume is full');
+      expect(describeForcedPromotion(buildClusterView(forced, forced.state!))).to.equal('');
+    });
+
+    it('gets an estimate of the loss only if the end of its WAL is known', () => {
+      const ahead = withState(forced, {
+        change: { ...forced.state!.change!, knownLsn: '0/3000200' },
+      });
+      const estimate = (postgres: object): unknown =>
+        afterRecord(answering(ahead, 'pg2', postgres)).state!.losses.map(
+          (each) => each.estimatedBytes,
+        );
+      expect(estimate(near)).to.deep.equal([256]);
+      expect(estimate({ ...near, receivedLsn: null })).to.deep.equal([null]);
+    });
+  });
+
   it('advises unfencing instead of a forced promotion if all standbys are fenced', () => {
     const advise = (fenced: string[]): string => {
       const situation = withState(trio, { fenced });

@@ -190,6 +190,14 @@ describe('the result that a command reports', () => {
       });
     }
 
+    it('--undo of a restore that has not begun does not wait for a lost primary', async () => {
+      const restore = { server: 'pg1', wanted: current, current: null, decision: null };
+      const queued = withReport(withState(pair, { restore }), 'pg1', null);
+      const { code, text } = await run('restore orders --undo', [], queued);
+      expect(code).to.equal(0);
+      expect(text).to.include('had not begun');
+    });
+
     it('is a failure as soon as the request is discarded', async () => {
       const { text } = await run('restore orders --latest --yes', [[cancelPendingWork]]);
       expect(text).to.include('cancelled, because a rollback was detected');

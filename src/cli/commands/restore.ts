@@ -208,6 +208,10 @@ async function undo(ports: CliPorts, cluster: string, { wait }: RestoreOptions):
     ports.output.print(`Cluster ${cluster} has no restore to undo.`);
     return EXIT_SUCCESS;
   }
+  if (after.restore === null) {
+    ports.output.print(`Restore undone: it had not begun, so ${cluster} is unchanged.`);
+    return EXIT_SUCCESS;
+  }
   await waitForRestoreEnd(ports, after, 'undone', wait);
   const result = hasNoData((await loadCluster(ports, cluster)).view)
     ? 'has no data, as before the restore'
@@ -223,10 +227,8 @@ async function waitForRestoreEnd(
   outcome: 'accepted' | 'undone',
   seconds: number,
 ): Promise<void> {
-  // A restore that had not begun is withdrawn immediately, and leaves no result.
   const hasOutcome = ({ lastRestore }: ClusterState): boolean =>
-    restore === null ||
-    (lastRestore?.outcome === outcome && lastRestore.id === restore.current?.id);
+    lastRestore?.outcome === outcome && lastRestore.id === restore?.current?.id;
   const message = `the restore was not ${outcome}, because the decision was replaced or discarded. See: pgswarm events ${cluster}`;
   await waitForGoal(ports, cluster, seconds, {
     goalDescription: `${cluster} to accept writes`,

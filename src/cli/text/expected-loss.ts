@@ -36,7 +36,9 @@ export function describeExpectedDataLoss(view: ClusterView, target: ServerView):
   }
   const known = lastKnownPrimaryPosition(view);
   return [
-    `${target.name} has received WAL up to ${received}.`,
+    target.asStandby.receivedLsn === null
+      ? `${target.name} has replayed WAL up to ${received}. It may have received more, and replays that first.`
+      : `${target.name} has received WAL up to ${received}.`,
     known === null
       ? `The last LSN written by ${primary} is unknown, so the amount of data loss cannot be estimated.`
       : `The last known LSN on ${primary} is ${known.lsn}, which is ${describeGap(known, positionAt(target.asStandby, received), target.name)}.`,

@@ -9,7 +9,7 @@ import {
   delayedStandbyPromotionHint,
   describeDelayedStandbyRestriction,
 } from '../replication/delayed';
-import { findDataVolumeProblem } from '../servers/volume';
+import { findDataVolumeProblem, isDataVolumeFull } from '../servers/volume';
 import { describeUnresponsiveServer } from '../servers/unresponsive';
 import {
   sharedDataOwner,
@@ -156,8 +156,8 @@ const replayBacklog = ({ server }: FailoverCandidate): number =>
   );
 
 /**
- * Ranks by intact pages, then latest timeline, then highest received LSN, then fewest lost logical
- * slots, then priority, then declared before removed servers, then smallest replay backlog, then name.
+ * Ranks by intact pages, then latest timeline, then highest received LSN, then free disk space, then fewest
+ * lost logical slots, then priority, then declared before removed servers, then smallest replay backlog, then name.
  * The timelines can differ if a new primary fails before its timeline is recorded.
  */
 const byRank =
@@ -165,6 +165,7 @@ const byRank =
   (a: FailoverCandidate, b: FailoverCandidate): number =>
     byIntegrity(a.server, b.server) ||
     byTimelineThenLsn(positionOf(b), positionOf(a)) ||
+    Number(isDataVolumeFull(a.server)) - Number(isDataVolumeFull(b.server)) ||
     countMissingFailoverSlots(view, a.server) - countMissingFailoverSlots(view, b.server) ||
     b.priority - a.priority ||
     Number(a.server.isRemoved) - Number(b.server.isRemoved) ||
@@ -288,7 +289,8 @@ function checkStandbyData(
 ): PromotionBlocker | null {
   if (asStandby === null) {
     const activity = report?.busy ?? report?.postgres.state ?? 'unknown';
-    const because = `the server is not running as a standby (state: ${activity})`;
+    const cause = report?.problem == null ? '' : `; ${report.problem.message}`;
+    const because = `the server is not running as a standby (state: ${activity}${cause})`;
     // A former primary cannot start as a standby until it has compared its WAL with the current
     // primary's.
     const isFormer = report?.postgres.state === 'stopped' && !report.postgres.standbySignal;

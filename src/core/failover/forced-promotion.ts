@@ -34,6 +34,8 @@ export function describeForcedPromotion(view: ClusterView): string {
   if (last !== undefined) {
     return `. If no server with usable data returns, restore the archive of ${last.name} or an off-site copy into a new cluster (spec.bootstrap.restore)`;
   }
+  // The user has already followed the advice below.
+  if (state.request?.acceptsLoss === true && state.request.primaryIsDead) return '';
   const name = state.primary ?? 'the primary';
   // Not even a forced promotion starts a fenced server.
   if (servers.every((each) => each === primary || state.fenced.includes(each.name))) {

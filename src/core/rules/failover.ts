@@ -277,6 +277,7 @@ export const failoverRules: readonly Rule[] = [
       const next = recordDataLossAssessment(withAcknowledgedEnd(named, acknowledged), {
         proof,
         subscriptions,
+        mayHaveMoreWal: candidate.server.asStandby?.receivedLsn === null,
         at: view.situation.now,
       });
       return buildStateUpdateSteps(next, {

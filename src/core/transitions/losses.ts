@@ -28,6 +28,8 @@ interface Assessment {
   readonly at: string;
   /** OIDs of the subscriptions that may have lost changes. */
   readonly subscriptions: readonly number[];
+  /** Whether the new primary may have more WAL than it has reported, so that no estimate is possible. */
+  readonly mayHaveMoreWal?: boolean;
 }
 
 /**
@@ -37,7 +39,7 @@ interface Assessment {
  */
 export function recordDataLossAssessment(
   state: ClusterState,
-  { proof, at, subscriptions }: Assessment,
+  { proof, at, subscriptions, mayHaveMoreWal = false }: Assessment,
 ): ClusterState {
   const { change, synchronousTerms = [] } = state;
   if (change?.kind !== 'failover') return state;
@@ -49,7 +51,7 @@ export function recordDataLossAssessment(
   }
   if (proof !== null) return next;
   const { from: server } = change;
-  const bytes = spanOf(change, 'shutdownLsn', 'knownLsn') ?? 0;
+  const bytes = mayHaveMoreWal ? 0 : (spanOf(change, 'shutdownLsn', 'knownLsn') ?? 0);
   const loss = { term, server, at, estimatedBytes: bytes > 0 ? bytes : null, measured: null };
   return addAffectedSubscriptions(
     setDataLossRecords(next, [...state.losses, loss]),
