@@ -174,19 +174,25 @@ const HUNTS: readonly FixedLife[] = [
     'forced-half-rewound',
     'the primary is lost during the rewind of the only other server, whose promotion is then forced',
     '2,18,asynchronous,none,none',
-    'full.1 commit.1 force-half-rewound.1 commit.2 force-half-rewound.2 commit.3 verify.1',
+    'full.1 commit.1 force-half-rewound.1 commit.2 force-half-rewound.5 commit.3 verify.1',
   ),
   found(
     'forced-inconsistent',
     'the primary is lost just after the rewind of the only other server, whose promotion is then forced',
     '2,17,asynchronous,none,none',
-    'full.1 commit.1 force-inconsistent.1 commit.2 force-inconsistent.2 commit.3 verify.1',
+    'full.1 commit.1 force-inconsistent.1 commit.2 force-inconsistent.5 commit.3 verify.1',
   ),
   found(
     'half-rewound-primary',
     'the only server has an interrupted rewind, and is restored in place',
     SINGLE,
-    'full.1 commit.1 half-rewound.1 commit.2 half-rewound.2 commit.3 kill.1',
+    'full.1 commit.1 half-rewound.1 commit.2 half-rewound.7 commit.3 kill.1',
+  ),
+  found(
+    'half-rewound-pair',
+    'both servers have an interrupted rewind, and only the archive of the standby has the last commit',
+    '2,17,asynchronous,none,none',
+    'full.1 commit.1 half-rewound.1 commit.2 half-rewound.8 commit.3',
   ),
   found(
     'fast-clock',

@@ -1,9 +1,13 @@
 import { expect } from 'chai';
 import { type LogEntry } from '../../src/adapters/postgres/log-line';
-import { trackConsistency, type Consistency } from '../../src/instance/postgres/consistency';
+import { REPLAYING, trackConsistency } from '../../src/instance/postgres/consistency';
 
-const entry = (backend: string, level: string, message: string): LogEntry =>
-  ({ severity: 'info', level, message, fields: { backend } }) as LogEntry;
+const entry = (backend: string, level: string, message: string): LogEntry => ({
+  severity: 'info',
+  level,
+  message,
+  fields: { backend },
+});
 
 const WAITING = entry('startup', 'LOG', 'waiting for WAL to become available at 0/49002000');
 const UNREACHABLE = entry('walreceiver', 'FATAL', 'could not connect to the primary server');
@@ -15,8 +19,11 @@ const FORKED = entry(
   'new timeline 3 forked off current database system timeline',
 );
 
-const after = (...entries: LogEntry[]): Consistency =>
-  entries.reduce<Consistency>(trackConsistency, 'replaying');
+const BROKEN = entry('walreceiver', 'FATAL', 'could not receive data from WAL stream');
+const restored = (segment: number): LogEntry =>
+  entry('startup', 'LOG', `restored log file "00000002000000000000000${segment}" from archive`);
+
+const after = (...entries: LogEntry[]): string => entries.reduce(trackConsistency, REPLAYING).phase;
 
 describe('the consistency of a starting standby', () => {
   it('is out of reach once PostgreSQL waits for WAL or cannot stream it', () => {
@@ -27,6 +34,16 @@ describe('the consistency of a starting standby', () => {
   it('is within reach again once WAL arrives', () => {
     expect(after(WAITING, STREAMING)).to.equal('replaying');
     expect(after(UNREACHABLE, CONSISTENT)).to.equal('reached');
+  });
+
+  it('is within reach while the archive has further segments', () => {
+    expect(after(restored(1), WAITING, restored(2))).to.equal('replaying');
+    expect(after(restored(1), WAITING, restored(1))).to.equal('out of WAL');
+  });
+
+  it('stays within reach after a broken stream, until the received WAL has been replayed', () => {
+    expect(after(STREAMING, BROKEN)).to.equal('replaying');
+    expect(after(STREAMING, BROKEN, UNREACHABLE)).to.equal('out of WAL');
   });
 
   it('is not affected by a later lack of WAL', () => {

@@ -1127,7 +1127,7 @@ describe('failover', () => {
     it('names its problem instead of the same command if it cannot start', () => {
       const { because } = decide(
         withReport(forced, 'pg2', {
-          postgres: { ...stoppedReport('in archive recovery'), standbySignal: true },
+          postgres: { state: 'stopped', control: null, standbySignal: true },
           problem: { reason: 'DataVolumeFull', message: 'the data volume is full' },
         }),
       );

@@ -175,7 +175,7 @@ describe('the promotion of a server that was stopped for a rejoin', () => {
       const servers = view.servers.map((each) => (each === view.primary ? lost : each));
       return describeForcedPromotion(isPrimaryLost ? { ...view, primary: lost, servers } : view);
     };
-    const restore = /restore the archive of pg2 .* into a new cluster/;
+    const restore = /restore the most recent archive .* into a new cluster/;
     expect(advise({ inconsistency: 'wal-missing' }, true)).to.match(restore);
     expect(advise({ strayLsn: LSN }, true)).to.match(restore);
     expect(advise({ volume: { kind: 'empty' } }, true)).to.match(restore);

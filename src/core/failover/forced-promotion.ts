@@ -11,29 +11,29 @@ import { evaluateFailoverCandidates } from './candidates';
 import { describeUnusableData } from './unusable-data';
 
 /**
- * Finds a server whose archive is the only way out, because no reporting server has usable data. An in-place
- * restore is no alternative, because it needs a primary that reports and is not being promoted.
+ * Returns a sentence to append to a message if no reporting server has usable data, and otherwise an empty string.
+ * An in-place restore is no alternative then, because it needs a primary that reports and is not being promoted.
  */
-function findLastArchive(view: ClusterView): ServerView | undefined {
+export function describeLastResort(view: ClusterView): string {
   const { state, primary, servers } = view;
-  if (usesSharedStorage(view)) return undefined;
-  if (primary?.report != null && state.change?.phase !== 'promoting') return undefined;
+  if (usesSharedStorage(view)) return '';
+  if (primary?.report != null && state.change?.phase !== 'promoting') return '';
   const isUnusable = (server: ServerView): boolean =>
     describeUnusableData(server) !== null ||
     hasNoDataDirectory(server.volume) ||
     (server === primary && server.report?.problem != null);
   const reporting = servers.filter(({ report }) => report !== null);
-  return reporting.every(isUnusable) ? reporting[0] : undefined;
+  return reporting.length > 0 && reporting.every(isUnusable)
+    ? '. If no server with usable data returns, restore the most recent archive or off-site copy into a new cluster (spec.bootstrap.restore)'
+    : '';
 }
 
 /** Returns a sentence to append to a message, or an empty string if there is no other server. */
 export function describeForcedPromotion(view: ClusterView): string {
   const { spec, state, primary, servers } = view;
   if (servers.length < 2) return '';
-  const last = findLastArchive(view);
-  if (last !== undefined) {
-    return `. If no server with usable data returns, restore the archive of ${last.name} or an off-site copy into a new cluster (spec.bootstrap.restore)`;
-  }
+  const lastResort = describeLastResort(view);
+  if (lastResort !== '') return lastResort;
   // The user has already followed the advice below.
   if (state.request?.acceptsLoss === true && state.request.primaryIsDead) return '';
   const name = state.primary ?? 'the primary';

@@ -1,6 +1,6 @@
 /** Rules for an in-place restore. Its phases are described in `core/restore/types.ts`. */
 import { initialLeaseContract } from '../failover/contract';
-import { describeForcedPromotion } from '../failover/forced-promotion';
+import { describeLastResort } from '../failover/forced-promotion';
 import { hasNoDataDirectory } from '../restore/lost-volume';
 import { describeRecoveryTarget } from '../restore/target';
 import {
@@ -133,7 +133,7 @@ export const restoreRules: readonly Rule[] = [
     },
     because: ({ server, order }, view) =>
       server.report === null
-        ? `${describeUnresponsiveServer(server, view)}. An in-place restore runs on the primary${describeForcedPromotion(view)}`
+        ? `${describeUnresponsiveServer(server, view)}. An in-place restore runs on the primary${describeLastResort(view)}`
         : `${server.name} is verifying the backup and WAL needed to restore to ${[describeRecoveryTarget(order.target), server.report.prospectProgress ?? []].flat().join(': ')}`,
   }),
   rule<RestoreAttempt>({

@@ -109,6 +109,8 @@ export interface ArchiveOptions extends Pick<ManualPromotionGuardOptions, 'readC
   readonly volume: string;
   readonly socket: string;
   readonly walDirectory: string;
+  /** Whether `pg_wal` may hold partly copied segments, which must never be archived. */
+  readonly isWalUnusable?: () => Promise<boolean>;
   /** A scratch directory on the data volume. Its contents are always disposable. */
   readonly spoolDirectory: string;
   readonly peers: Pick<PeerClient, 'listArchive' | 'openArchived'>;
@@ -299,6 +301,7 @@ export class Archive implements WalRetentionPort {
     if (parts === null || this.isPaused) return;
     const { walDirectory, log } = this.#options;
     const putAll = (async (): Promise<void> => {
+      if (await this.isWalUnusable()) return;
       for (const file of await listWalFilesReadyToArchive(walDirectory)) {
         await parts.store.put(file, join(walDirectory, formatWalFileName(file)));
       }
@@ -600,6 +603,10 @@ export class Archive implements WalRetentionPort {
     };
   }
 
+  async isWalUnusable(): Promise<boolean> {
+    return (await this.#options.isWalUnusable?.()) === true;
+  }
+
   /** Saves the unmarked segments of earlier timelines, if PostgreSQL stopped just after a promotion. */
   async putInherited(): Promise<void> {
     if (this.#components === null) throw new Error('the WAL archive has not been opened yet');
@@ -624,7 +631,7 @@ export class Archive implements WalRetentionPort {
     await archiveUnfinishedSegments({
       store,
       database,
-      walDirectory,
+      walDirectory: (await this.isWalUnusable()) ? null : walDirectory,
       checkpoint,
       next: last === undefined ? null : { timeline: lineage.timeline, number: last.to + 1 },
       readPeerCopies: async (file) =>

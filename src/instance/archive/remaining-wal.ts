@@ -37,7 +37,8 @@ import { isManualTimeline, readManualTimeline } from '../manual-runs/manual-time
 interface RemainingWalContext {
   readonly store: ArchiveStore;
   readonly database: DatabaseSystemIdentity;
-  readonly walDirectory: string;
+  /** Null if `pg_wal` is unusable, so that only the copies of the open segment count. */
+  readonly walDirectory: string | null;
   /** The next segment after all complete ones. `pg_wal` may have lost it. */
   readonly next: WalSegment | null;
   /** The last checkpoint according to the control file, which proves that the WAL reached it. */
@@ -103,10 +104,15 @@ export async function findNewestWalTimeline(walDirectory: string): Promise<numbe
 /** PostgreSQL must be stopped. */
 export async function archiveUnfinishedSegments(context: RemainingWalContext): Promise<void> {
   const { walDirectory, database, next } = context;
-  const manual = (await readManualTimeline(walDirectory)) ?? Infinity;
-  const segments = (await listUnmarkedSegments(walDirectory, database.segmentBytes)).filter(
-    (each) => each.timeline < manual,
-  );
+  const [manualTimeline, unmarked] =
+    walDirectory === null
+      ? [null, []]
+      : [
+          await readManualTimeline(walDirectory),
+          await listUnmarkedSegments(walDirectory, database.segmentBytes),
+        ];
+  const manual = manualTimeline ?? Infinity;
+  const segments = unmarked.filter((each) => each.timeline < manual);
   const timeline = Math.max(segments.at(-1)?.timeline ?? 0, next?.timeline ?? 0);
   const candidates = createSegmentInventory(
     [...segments, ...(next === null ? [] : [next])].filter((each) => each.timeline === timeline),
@@ -144,10 +150,10 @@ async function archiveSegment(
     segment: formatSegmentName(segment, database.segmentBytes),
   };
   if (store.has(file)) return true;
-  const path = join(walDirectory, file.segment);
-  const own = (await isManualTimeline(walDirectory, segment.timeline))
-    ? Buffer.alloc(0)
-    : await readFile(path).catch(fallbackIfNotFound(Buffer.alloc(0)));
+  const own =
+    walDirectory === null || (await isManualTimeline(walDirectory, segment.timeline))
+      ? Buffer.alloc(0)
+      : await readFile(join(walDirectory, file.segment)).catch(fallbackIfNotFound(Buffer.alloc(0)));
   const copy = await readOpenCopy(store, file);
   const versions = [
     copy,

@@ -69,7 +69,7 @@ import {
   isStreamingFailureMessage,
   StreamingFailureTracker,
 } from './stream-failures';
-import { trackConsistency, type Consistency } from './consistency';
+import { REPLAYING, trackConsistency } from './consistency';
 import { SubscriptionErrorLog } from './subscription-errors';
 import { WarmStandbyObserver } from './warm-observer';
 
@@ -159,7 +159,7 @@ export class LocalPostgres {
   #mayWrite = false;
   #isClientAccessDisabled = false;
   #recoveryBytes: number | null = null;
-  #consistency: Consistency = 'replaying';
+  #consistency = REPLAYING;
   #hasRun = false;
   /** Number of consecutive crashes. */
   #crashes = 0;
@@ -290,7 +290,7 @@ export class LocalPostgres {
 
   /** Whether the last start ran out of WAL before it reached a consistent state. */
   get lacksWal(): boolean {
-    return this.#consistency === 'out of WAL';
+    return this.#consistency.phase === 'out of WAL';
   }
 
   /** False if the data directory is a fresh copy that has never been started. */
@@ -326,6 +326,7 @@ export class LocalPostgres {
       this.#inspectedVersion = await readControlFileVersion(directory);
       const standbySignal = await hasStandbySignal(directory);
       this.#hasRun = !(await hasBackupLabel(directory));
+      if (!this.#hasRun) this.#consistency = REPLAYING;
       const read =
         standbySignal && this.#hasRun ? readStandbyControlData : readControlDataWithEndLsn;
       const control = (await hasPostgresData(directory))
@@ -376,7 +377,7 @@ export class LocalPostgres {
     this.#isStopRequested = false;
     this.#messages.clear();
     this.#streamFailures.clear();
-    this.#consistency = 'replaying';
+    this.#consistency = REPLAYING;
     const onLog = (entry: LogEntry): void => this.#handleLogEntry(entry);
     const onMessage = (entry: LogEntry): void => {
       if (isStreamingFailureMessage(entry) || isStreamingEndMessage(entry)) {
@@ -632,7 +633,7 @@ export class LocalPostgres {
     const readiness = await postmaster.ready(isStandby);
     clearTimeout(slow);
     if (readiness === null) return;
-    this.#consistency = 'reached';
+    this.#consistency = { phase: 'reached' };
     await (readiness === 'warm' ? this.#warm : this.#observer).begin();
     if (postmaster.hasExited) this.#endObserving();
     else if (this.#phase === 'starting') this.#enter('running');

@@ -183,11 +183,11 @@ export async function startPostgres(
   const isRoleChangeImminent = task?.kind === 'standby' && task.isRoleChanging === true;
   await writeRecoveryConfig(directory, { isPrimary, isRoleChangeImminent });
   await clearStaleTimelineWal(context);
-  let hasRaisedLimits = false;
+  const limits = { wereRaised: false };
   const starting = async (how = {}): Promise<void> => {
     await prerequisite;
     await archive.manualPromotions.expectRole(isStandby ? 'standby' : 'primary');
-    hasRaisedLimits = await startWithLimitsOfWal(context, (isRetry) =>
+    limits.wereRaised = await startWithLimitsOfWal(context, (isRetry) =>
       postgres.start(signal, { ...options, ...how, ...(isRetry && { hasOtherSettings: true }) }),
     );
   };
@@ -218,7 +218,7 @@ export async function startPostgres(
     await startWithPreviousSettings(context, error, { starting, signal });
   }
   // Applying the settings again reports the restart that lowers those limits.
-  if (hasRaisedLimits) state.set({ settingsApplied: null });
+  if (limits.wereRaised) state.set({ settingsApplied: null });
   await saveFallbackSettings(directory);
 }
 

@@ -26,7 +26,7 @@ import { type RestorePlan } from './plan';
  */
 export async function findUnconfirmedEnd(
   volume: string,
-  archive: Pick<Archive, 'contents' | 'database'>,
+  archive: Pick<Archive, 'contents' | 'database' | 'isWalUnusable'>,
   reached: readonly Position[],
 ): Promise<WalEndPosition | null> {
   const contents = await archive.contents();
@@ -35,10 +35,10 @@ export async function findUnconfirmedEnd(
     newestTimelineHistory(contents.histories),
     contents,
   );
-  const { before, data, note, rewinding } = RESTORE_FILE_NAMES;
+  const { before, data, note } = RESTORE_FILE_NAMES;
   const original = (await pathExists(join(volume, note))) ? before : data;
   const end = latestPosition({ timeline, lsn }, ...reached);
-  if (await pathExists(join(volume, rewinding))) return end;
+  if (await archive.isWalUnusable()) return end;
   return (await reachesPosition(join(volume, original, 'pg_wal'), end, archive.database))
     ? null
     : end;

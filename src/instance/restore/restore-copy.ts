@@ -348,8 +348,11 @@ export async function archiveRemainingWal({
   archive,
   postgres: { report },
 }: ActionDependencies<'archive' | 'environment' | 'postgres'>): Promise<void> {
-  // pg_rewind may have left partly copied segments. The server's own WAL was saved before it began.
-  if ((await readVolumeMarkers(environment.dataVolume)).isRewindInterrupted) return;
+  if (await archive.isWalUnusable()) {
+    // The archives of the other servers can still have the last commits.
+    await archive.putUnfinished(null);
+    return;
+  }
   const failTo =
     (what: string) =>
     (error: unknown): never => {

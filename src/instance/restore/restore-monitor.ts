@@ -60,7 +60,7 @@ export interface RestoreMonitorOptions extends RestorePreparationOptions {
   readonly log: Log;
   readonly archive: Pick<
     Archive,
-    'contents' | 'fetchForRestore' | 'damaged' | 'database' | 'unlistedPeers'
+    'contents' | 'fetchForRestore' | 'damaged' | 'database' | 'unlistedPeers' | 'isWalUnusable'
   >;
   /** A scratch directory for WAL segments fetched while searching for the recovery target. */
   readonly scratch: string;

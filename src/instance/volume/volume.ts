@@ -34,7 +34,7 @@
 import { readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
-import { fallbackIfNotFound } from '../../adapters/files/missing';
+import { fallbackIfNotFound, pathExists } from '../../adapters/files/missing';
 import {
   createDirectoryDurably,
   readTextFileIfExists,
@@ -347,6 +347,11 @@ export async function recordWalMismatchLsn(volume: string, strayLsn: Lsn): Promi
  */
 export async function writeRewindMarker(volume: string, because: string): Promise<void> {
   await writeFileDurably(join(volume, REWINDING), `${because}\n`);
+}
+
+/** Unlike `isRewindInterrupted`, this does not depend on how far a restore has swapped the directories. */
+export async function hasRewindMarker(volume: string): Promise<boolean> {
+  return await pathExists(join(volume, REWINDING));
 }
 
 export async function clearRewindMarker(volume: string): Promise<void> {

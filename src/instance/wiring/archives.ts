@@ -15,7 +15,7 @@ import { scratchRootDirectory } from '../restore/scratch-copy';
 import { ScratchRestoreRunner } from '../restore/scratch-restores';
 import { WalSegmentSwitcher } from '../restore/wal-switcher';
 import { RestoreMonitor } from '../restore/restore-monitor';
-import { dataDirectory, spoolDirectoryPath } from '../volume/volume';
+import { dataDirectory, hasRewindMarker, spoolDirectoryPath } from '../volume/volume';
 import { prepareForRestore } from '../postgres/starting';
 import { OffSiteRecall } from '../remote/recall';
 import { type BaseDependencies } from './dependencies';
@@ -45,6 +45,7 @@ export async function openArchives({
     volume: archiveVolume,
     socket: machine.wal.socket,
     walDirectory: join(dataDirectory(dataVolume), 'pg_wal'),
+    isWalUnusable: () => hasRewindMarker(dataVolume),
     spoolDirectory: spoolDirectoryPath(dataVolume),
     readControl: async () =>
       await readControlDataWithEndLsn(dataDirectory(dataVolume), binDirectory),

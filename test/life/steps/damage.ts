@@ -220,18 +220,25 @@ async function leaveHalfRewound(life: Life, random: Random): Promise<void> {
     'select pg_walfile_name(pg_current_wal_lsn() + 64e6) as name',
   );
   await place.sessions.close();
-  const restart = await place.swarm.takeDown(primary);
-  life.say(`leaving an interrupted rewind on ${primary}`);
   const name = String(next!['name']);
-  for (const file of [
+  const files = [
     'rewinding',
     `pgdata/pg_wal/${name}`,
     `pgdata/pg_wal/archive_status/${name}.ready`,
-  ]) {
-    writeFileSync(join(dataVolume(life, primary), file), 'partial');
+  ];
+  const isEverywhere = standbys.length === 0 || random.fork('servers').chance(0.5);
+  const servers = isEverywhere ? life.wanted.servers : [primary];
+  const restarts = await Promise.all(servers.map((server) => place.swarm.takeDown(server)));
+  life.say(`leaving an interrupted rewind on ${servers.join(', ')}`);
+  for (const server of servers) {
+    for (const file of files) writeFileSync(join(dataVolume(life, server), file), 'partial');
   }
-  restart();
-  if (standbys.length > 0) {
+  // The last commit then survives only in the other copies.
+  if (listCopies(life).length > 1) {
+    removeFiles(place.swarm.volume(archiveVolumeName(CLUSTER, primary)), /open\/\w{24}$/);
+  }
+  for (const restart of restarts) restart();
+  if (!isEverywhere) {
     await life.until('a failover', (status) => hasFailedOver(status, primary));
     return;
   }
