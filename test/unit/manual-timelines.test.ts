@@ -179,7 +179,7 @@ describe('the promotion of a server that was stopped for a rejoin', () => {
     expect(advise({ inconsistency: 'wal-missing' }, true)).to.match(restore);
     expect(advise({ strayLsn: LSN }, true)).to.match(restore);
     expect(advise({ volume: { kind: 'empty' } }, true)).to.match(restore);
-    expect(advise({ inconsistency: 'wal-missing' }, false)).not.to.match(restore);
+    expect(advise({ inconsistency: 'wal-missing' }, false)).to.match(/restore \w+ --latest$/);
     expect(advise({}, true)).to.include('--primary-is-dead');
   });
 

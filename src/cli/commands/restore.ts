@@ -11,6 +11,8 @@ import {
   type RestoreTask,
 } from '../../core/restore/types';
 import { type ClusterState } from '../../core/state';
+import { describeUnusableData } from '../../core/failover/unusable-data';
+import { type ServerView } from '../../core/situation';
 import { recordRestoreDecision, recordRestoreRequest } from '../../core/transitions/restore';
 import { loadCluster, readSpec, type LoadedCluster } from '../cluster';
 import { requireConfirmation } from '../confirm';
@@ -242,9 +244,7 @@ async function waitForRestoreEnd(
       const usable = servers.filter(
         ({ name, volume }) => !state.fenced.includes(name) && !hasNoDataDirectory(volume),
       );
-      const problems = usable
-        .flatMap(({ report }) => report?.problem ?? [])
-        .filter(({ reason }) => UNSTARTABLE.includes(reason));
+      const problems = usable.flatMap((server) => findStartProblem(server) ?? []);
       const [problem] = problems;
       return problem === undefined || problems.length < usable.length
         ? null
@@ -259,11 +259,14 @@ async function waitForRestoreEnd(
 const hasNoData = ({ servers }: LoadedCluster['view']): boolean =>
   servers.every(({ volume }) => hasNoDataDirectory(volume));
 
-const UNSTARTABLE: readonly Reason[] = [
-  'RecoveryImpossible',
-  'ControlDataUnreadable',
-  'RewindCutShort',
-];
+const UNSTARTABLE: readonly Reason[] = ['RecoveryImpossible', 'ControlDataUnreadable'];
+
+function findStartProblem(server: ServerView): BlockingProblem | null {
+  const because = describeUnusableData(server);
+  if (because !== null) return { reason: 'NoData', message: `${server.name}: ${because}` };
+  const problem = server.report?.problem ?? null;
+  return problem !== null && UNSTARTABLE.includes(problem.reason) ? problem : null;
+}
 
 interface RestoreGoal {
   readonly goalDescription: string;

@@ -41,6 +41,9 @@ export function describeForcedPromotion(view: ClusterView): string {
   if (servers.every((each) => each === primary || state.fenced.includes(each.name))) {
     return `. If ${name} does not return, allow a failover with: pgswarm unfence ${spec.cluster} SERVER`;
   }
+  if (servers.every((each) => each === primary || describeUnusableData(each) !== null)) {
+    return `. No other server has usable data. If ${name} does not recover, run: pgswarm restore ${spec.cluster} --latest`;
+  }
   const command = `pgswarm promote ${spec.cluster} SERVER --accept-data-loss`;
   return primary?.report == null
     ? `. If ${name} does not return, make sure that it is down, then run: ${command} --primary-is-dead`
