@@ -183,6 +183,12 @@ const HUNTS: readonly FixedLife[] = [
     'full.1 commit.1 force-inconsistent.1 commit.2 force-inconsistent.5 commit.3 verify.1',
   ),
   found(
+    'idle-after-rewind',
+    'the primary crashes just after a rewind, and then writes no WAL that would complete it',
+    '3,18,required,none,none',
+    'full.1 commit.1 force-inconsistent.5 commit.2',
+  ),
+  found(
     'half-rewound-primary',
     'the only server has an interrupted rewind, and is restored in place',
     SINGLE,

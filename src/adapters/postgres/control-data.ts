@@ -19,6 +19,7 @@ const LABELS = {
   timeline: "Latest checkpoint's TimeLineID",
   minRecoveryLsn: 'Minimum recovery ending location',
   minRecoveryTimeline: "Min recovery ending loc's timeline",
+  backupEndLsn: 'Backup end location',
   segmentBytes: 'Bytes per WAL segment',
   max_connections: 'max_connections setting',
   max_locks_per_transaction: 'max_locks_per_xact setting',

@@ -227,6 +227,14 @@ export async function switchUpstreamWal(
   });
 }
 
+/** Makes an idle upstream begin a new WAL segment. A switch alone does nothing if the current one is empty. */
+export async function advanceUpstreamWal(upstream: Upstream, password: string): Promise<void> {
+  await withConnection(databaseConfig(upstream, password), async (client) => {
+    await client.query('checkpoint');
+    await client.query(SWITCH_WAL_SQL);
+  });
+}
+
 /** Runs a checkpoint on the upstream, unless it has completed one since its promotion. */
 export async function requestUpstreamCheckpoint(
   upstream: Upstream,

@@ -14,6 +14,7 @@ import { holdSubscriptions, LogicalReplicationReconciler } from '../postgres/log
 import { DiskSpaceMonitor } from '../volume/disk-space-monitor';
 import { StandbyMonitor } from '../manual-runs/standby-monitor';
 import { ParameterLimitsMonitor } from '../postgres/limits-monitor';
+import { ConsistencyPointMonitor } from '../rejoin/consistency-point';
 import { WalConsistencyMonitor } from '../postgres/wal-consistency-monitor';
 import { allowSuperuserLogins } from '../postgres/configuration';
 import { WalSummarizerController } from '../postgres/wal-summarizer';
@@ -162,6 +163,7 @@ export function createDatabaseWorkers(
   return [
     new DatabaseInspector({ state, postgres, address: machine, directory, binDirectory, log }),
     new ParameterLimitsMonitor({ state, postgres, machine, directory, binDirectory }),
+    new ConsistencyPointMonitor({ environment, log, postgres, secrets, state }),
     new StandbyMonitor({ archive, postgres, state }),
     new DeclaredObjectsReconciler({ machine, secrets, secretsDirectory, state, postgres, log }),
     new LogicalReplicationReconciler({
