@@ -17,7 +17,7 @@ import { FORCED, isRunning, switchTo } from './manual-promotions';
 import { mark, untilEverywhere } from './marks';
 import { untilReported } from './rollbacks';
 
-const EMIT = "pg_logical_emit_message(false, 'life', '')";
+const EMIT = "pg_logical_emit_message(false, 'life', repeat('x', 8000))";
 
 /** Starts the former primary, loses the new one, and returns a function that starts the new one again. */
 type Interruption = (life: Life, former: string, start: () => void) => Promise<() => void>;
@@ -44,7 +44,12 @@ const failHalfway: Interruption = async (life, former, start) => {
  */
 const loseLastWal: Interruption = async (life, former, start) => {
   const { swarm } = life.place;
-  const [settings] = await life.sql('app', 'show data_directory');
+  const [settings] = await life.sql(
+    'app',
+    "select pid, current_setting('data_directory') as directory from pg_stat_activity where backend_type = 'walwriter'",
+  );
+  // The primary then loses that WAL too, and returns without reaching the standby's consistency point.
+  await swarm.container(life.primary).run('sh', '-c', `kill -STOP ${String(settings!['pid'])}`);
   const writing = life
     .sql('postgres', `do $$ begin loop perform ${EMIT}, pg_sleep(0.01); end loop; end $$`)
     .catch((error: unknown) => life.say(`the writes have ended: ${errorMessage(error)}`));
@@ -57,7 +62,7 @@ const loseLastWal: Interruption = async (life, former, start) => {
     '[ -f "$0/backup_label" ] && echo $manager',
   ].join('\n');
   const container = swarm.container(former);
-  const directory = String(settings!['data_directory']);
+  const directory = String(settings!['directory']);
   const manager = await container.run('timeout', '120', 'sh', '-c', script, directory);
   const { primary } = life;
   const restart = await swarm.takeDown(primary);
