@@ -17,6 +17,7 @@ import {
   FIRST_LSN,
   RECORD_BYTES,
   streamRefusal,
+  type Branch,
   type Position,
 } from './wal';
 import { SimDisk } from './disk';
@@ -37,6 +38,11 @@ export interface Data {
   readonly slots: Set<string>;
   /** The minimum recovery point of a rewound copy; null for other copies. */
   consistentFrom: Position | null;
+  /**
+   * A promotion that finished after its term, because the server was frozen. It replaces nobody's WAL, unless the
+   * server becomes the primary again on that branch.
+   */
+  latePromotion?: { readonly from: Position; readonly branch: Branch } | null;
 }
 
 /** The timing and failure behavior of a server, which faults modify. */
@@ -63,6 +69,7 @@ export interface PostgresWorld {
   readonly cloneMs?: () => number;
   /** Finds a server by its network name. */
   readonly find: (server: string) => Postgres | null;
+  readonly isRecordedPrimary: () => boolean;
   readonly happen: (happening: WorldEvent) => void;
   readonly trace: (who: string, text: () => string) => void;
 }
@@ -74,6 +81,8 @@ interface Run {
   role: 'primary' | 'standby';
   /** The postmaster has exited, but its backends are still running. */
   isOrphaned: boolean;
+  /** Set once a promotion has been requested. */
+  promotion?: { readonly wasRecordedPrimary: boolean };
   /** The replay position within local WAL; null once all local WAL has been replayed. */
   readLsn: number | null;
   sync: SyncStandbySet | null;
@@ -188,6 +197,10 @@ export class Postgres {
     return this.#run?.phase === 'running' && this.#run.role === 'primary';
   }
 
+  get isPromoting(): boolean {
+    return this.#run?.role === 'standby' && this.#run.promotion !== undefined;
+  }
+
   get end(): Position {
     if (this.data === null) throw new Error(`${this.server} has no data`);
     return this.data.end;
@@ -294,6 +307,8 @@ export class Postgres {
     const run = this.#run;
     if (run?.phase !== 'running' || run.role !== 'standby') return;
     run.receiver.end();
+    run.promotion ??= { wasRecordedPrimary: this.#world.isRecordedPrimary() };
+    const { wasRecordedPrimary } = run.promotion;
     if (run.readLsn !== null) {
       // All local WAL must be replayed before promotion.
       run.process.after(PROMOTE_MS.min, () => this.promote(onDone));
@@ -303,12 +318,14 @@ export class Postgres {
     run.process.after(this.#world.random.between(min, max), () => {
       const { data } = this;
       if (run !== this.#run || run.phase !== 'running' || data === null) return;
-      this.#world.happen({ kind: 'promoted', server: this.server, from: data.end });
+      const isLate = wasRecordedPrimary && !this.#world.isRecordedPrimary();
+      if (!isLate) this.#world.happen({ kind: 'promoted', server: this.server, from: data.end });
       const branch = branchAt(data.end);
       const next = {
         ...branch,
         timeline: Math.max(branch.timeline, this.highestArchivedTimeline + 1),
       };
+      data.latePromotion = isLate ? { from: data.end, branch: next } : null;
       data.end = after({ branch: next, lsn: data.end.lsn });
       data.isStandby = false;
       data.clusterState = 'in production';
@@ -416,7 +433,16 @@ export class Postgres {
 
   // ── writes ───────────────────────────────────────────────────────────────────────────────
 
+  #announceLatePromotion(): void {
+    const { data } = this;
+    if (data?.latePromotion?.branch !== this.end.branch || !this.#world.isRecordedPrimary()) return;
+    const { from } = data.latePromotion;
+    data.latePromotion = null;
+    this.#world.happen({ kind: 'promoted', server: this.server, from });
+  }
+
   #beginWriting(run: Run): void {
+    this.#announceLatePromotion();
     this.#world.happen({ kind: 'writable', server: this.server });
     this.#writeLater(run);
   }
@@ -440,6 +466,7 @@ export class Postgres {
   }
 
   #write(run: Run, data: Data): void {
+    this.#announceLatePromotion();
     data.end = after(data.end);
     run.waiting.push(data.end);
     if (this.commitsLocally) {

@@ -241,6 +241,7 @@ export class World {
       random: this.random.fork(`postgres ${server}`),
       cloneMs: () => this.cloneMs,
       find: (name) => this.postgresOf(name),
+      isRecordedPrimary: () => this.state?.primary === server,
       happen: (happening) => this.happen(happening),
       trace: (who, text) => this.trace(who, text),
     };
