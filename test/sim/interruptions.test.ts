@@ -9,6 +9,7 @@ describe('a switchover that has stopped the primary finishes unaided', () => {
     [56, "after the primary's postmaster was killed"],
     [73, "after the primary's node was killed during a restart"],
     [655061, "after the target's node was frozen during its promotion"],
+    [655238, 'after the primary reported, but received no responses'],
   ] as const) {
     it(title, async () => {
       const { violation } = await runInterruptionSeed(seed, { servers: null, trace: null });

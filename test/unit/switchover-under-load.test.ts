@@ -107,6 +107,17 @@ describe('a switchover that is aborted after the primary was stopped', () => {
     expect([stopping, unfinished].map(requestAfter)).to.deep.equal([null, null]);
   });
 
+  it('distinguishes an order that did not arrive from a slow shutdown', () => {
+    const { obeys, postgres } = pair.observation.reports['pg1']!.report;
+    const fenced = round(checkpointing).situation.observation.reports['pg1']!.report.postgres;
+    const causes = [{}, { obeys, postgres }, { obeys }, { obeys, postgres: fenced }].map(
+      (report) =>
+        afterRecord(aged(withReport(stopping, 'pg1', report), 11_000, 11_000)).state!.refusal!
+          .isDueToFailure,
+    );
+    expect(causes).to.deep.equal([undefined, true, true, true]);
+  });
+
   it('distinguishes WAL that did not arrive from WAL that was not replayed', () => {
     const stopped = aged(round(checkpointing).situation, 11_000, 11_000);
     const { postgres } = stopped.observation.reports['pg2']!.report;

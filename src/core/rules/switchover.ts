@@ -95,11 +95,13 @@ function stopFailure(found: ActiveRoleChange, view: ClusterView): string | null 
  * abort the next attempt too.
  */
 function hasServerOrConnectionFailed(found: ActiveRoleChange): boolean {
-  const { from, to, change } = found;
+  const { from, to } = found;
   const standby = to?.asStandby;
   if (from?.report == null || to?.report == null) return true;
   const end = endOfWal(found);
-  if (end === null) return findConfirmedShutdownReport(from, change) !== null;
+  // Reports can arrive while the responses are lost. The primary then never receives the order to stop.
+  if (end === null)
+    return from.report.obeys?.task !== 'stop' || from.report.postgres.state === 'stopped';
   if (standby?.receivedLsn == null) return true;
   const received = positionAt(standby, standby.receivedLsn);
   return !hasReached(received, end, { diverged: false, unknown: false });
