@@ -11,6 +11,9 @@ describe('clusters whose Swarm is being administered', () => {
     [20003, 'start a server whose off-site volume cannot be mounted'],
     [32273, 'keep the synchronous standby on a paused node running during an update'],
     [40019, 'update the services if no server can start PostgreSQL'],
+    [655091, 'keep a standby on a paused node running when the primary fails during an update'],
+    [655136, 'update a failed primary while its predecessor is held ready to take over'],
+    [655345, 'update a failed promotion target while its predecessor waits for it'],
   ] as const) {
     it(title, async () => {
       const { violation } = await FAMILIES.swarm(seed, { servers: null, trace: null });

@@ -65,6 +65,19 @@ describe('container settings that a node can refuse', () => {
     }
   }
 
+  it('are tried for a running standby that reports a problem, but not for a stopped one', () => {
+    const situation = edited(reserving(1e9), reserving(5e9));
+    const problem = { reason: 'ParameterRefused', message: 'x' } as const;
+    const blockers = [
+      withReport(situation, 'pg2', { problem }),
+      FAULTS['cannot start'](situation, 'pg2'),
+    ].map((each) => {
+      const view = buildClusterView(each, each.state!);
+      return findReplacementBlocker(view.servers[1]!, view);
+    });
+    expect(blockers).to.deep.equal(['the new container settings for pg2 are being checked', null]);
+  });
+
   it('are tried in a service whose name Docker accepts', () => {
     for (const length of [19, 20, 24]) {
       const primary = 's'.repeat(length);

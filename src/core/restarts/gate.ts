@@ -106,7 +106,10 @@ export function findReplacementBlocker(server: ServerView, view: ClusterView): s
   if (isStreamingUnobserved(server, view) && !isMoving) return findUpdateBlocker(view, name);
   if (report.problem !== null || isMoving) {
     const isDispensable = isDown(server, view) || (isMoving && canCommitWithout(server, view));
-    return findBusyPeer(server, view, isDispensable ? isAboutToReturn : isStartingOrReplaced);
+    return (
+      (isMoving ? null : findServerStartBlocker(name, view)) ??
+      findBusyPeer(server, view, isDispensable ? isAboutToReturn : isStartingOrReplaced)
+    );
   }
   if (server.asPrimary !== null || isReplicatingAsConfigured(server, view)) {
     return findUpdateBlocker(view, name);
@@ -190,10 +193,15 @@ function canCommitWithout({ name }: ServerView, view: ClusterView): boolean {
   return synchronous?.durability !== 'required' || others.length >= synchronous.number;
 }
 
-/** A failed peer may never return, or may itself be waiting for an update. */
-const isAboutToReturn = (server: ServerView, view: ClusterView): boolean =>
-  isStartingOrReplaced(server, view) &&
-  (wasServiceRecentlyUpdated(server, view) || !isFailing(server, view));
+/**
+ * A failed peer may never return, or may itself be waiting for an update. A stopped standby may be
+ * waiting for the primary, which the update may have to repair first.
+ */
+function isAboutToReturn(server: ServerView, view: ClusterView): boolean {
+  if (!isStartingOrReplaced(server, view)) return false;
+  if (wasServiceRecentlyUpdated(server, view)) return true;
+  return !isFailing(server, view) && (server === view.primary || view.primary?.asPrimary != null);
+}
 
 function isStartingOrReplaced(server: ServerView, view: ClusterView): boolean {
   if (server.service === null) return false;

@@ -4,7 +4,7 @@
  */
 import { isChangingNode } from '../membership/placement';
 import { type ObservedImageCheck } from '../observation';
-import { type ClusterView } from '../situation';
+import { type ClusterView, type ServerView } from '../situation';
 import { type DesiredService, type DesiredServiceSpec, type SwarmStep } from '../steps';
 import { findServiceDrifts, type ServiceDrift } from './drift';
 import { isPinnedToNode } from './endpoints';
@@ -30,12 +30,19 @@ function findIncrease({ desired, observed }: ServiceDrift, amount: Amount): numb
 /** Swarm rejects a service that reserves less. */
 const MINIMUMS = { NanoCPUs: 1_000_000, MemoryBytes: 4 * 1024 * 1024 };
 
+/**
+ * Whether the server keeps its container until the next one is known to start. A problem alone does not
+ * rule that out, because every standby reports one when its primary fails.
+ */
+export const hasUsefulContainer = ({ report, asPrimary, asStandby }: ServerView): boolean =>
+  report?.problem === null || (asPrimary ?? asStandby) !== null;
+
 /** Returns the check that must pass before this update, or null if it needs none. */
 function buildSettingsCheck(drift: ServiceDrift, view: ClusterView): DesiredService | null {
   const { server, desired, paths } = drift;
-  const { nodeId, nodeName, report } = server;
+  const { nodeId, nodeName } = server;
   if (view.swarm?.imageChecks === undefined || nodeId === null) return null;
-  if (report?.problem !== null || isChangingNode(server, view)) return null;
+  if (!hasUsefulContainer(server) || isChangingNode(server, view)) return null;
   const increases = (['NanoCPUs', 'MemoryBytes'] as const)
     .map((amount) => [amount, findIncrease(drift, amount)] as const)
     .filter(([amount, increase]) => increase >= MINIMUMS[amount]);

@@ -4,7 +4,7 @@ import { type ClusterView } from '../situation';
 import { type DesiredService } from '../steps';
 import { findServiceDrifts } from './drift';
 import { isPinnedToNode } from './endpoints';
-import { findAwaitedSettingsCheck } from './settings-checks';
+import { findAwaitedSettingsCheck, hasUsefulContainer } from './settings-checks';
 
 /** Returns why the service's node could not start a new container, or null. */
 export function findStartObstacle(service: DesiredService, view: ClusterView): string | null {
@@ -26,7 +26,7 @@ export function findStartObstacle(service: DesiredService, view: ClusterView): s
 /** Returns why a working server must keep its outdated container, or null. */
 export function findServerStartObstacle(name: string, view: ClusterView): string | null {
   const drift = findServiceDrifts(view).find(({ server }) => server.name === name);
-  if (drift?.server.report?.problem !== null) return null;
+  if (drift === undefined || !hasUsefulContainer(drift.server)) return null;
   const check = findAwaitedSettingsCheck(name, view);
   return (
     findStartObstacle(drift.desired, view) ??
