@@ -91,11 +91,21 @@ async function runProgram(
 
 const HUNT_SEEDS = 5;
 
+/** The option of `npm run sim` for each family. The type keeps a new family from being left out. */
+const FLAGS: Readonly<Record<Family, string>> = {
+  faults: '',
+  edits: ' --edits',
+  interruptions: ' --interruptions',
+  lasting: ' --lasting',
+  partitions: ' --partitions',
+  requests: ' --requests',
+  swarm: ' --swarm',
+};
+
 /** Runs a few seeds of each family for one life of the hunt, and returns the number of violations. */
 export async function huntInSimulation(life: number): Promise<number> {
   let count = 0;
-  for (const family of ['faults', 'edits', 'interruptions', 'lasting', 'partitions'] as const) {
-    const flag = family === 'faults' ? '' : ` --${family}`;
+  for (const [family, flag] of Object.entries(FLAGS) as [Family, string][]) {
     const onViolation = ({ seed, invariant, what }: Violation): void => {
       count += 1;
       console.log(
