@@ -10,7 +10,11 @@ import { hasReportGracePeriodElapsed, type ServerView, type ClusterView } from '
 export function describeUnresponsiveServer(server: ServerView, view: ClusterView): string {
   const where = server.nodeName === null ? '' : ` on ${server.nodeName}`;
   if (server.taskError !== null) {
-    return `${server.name}${where} is not running: ${adviceFor(server)}`;
+    const node = view.swarm?.nodes.find(({ id }) => id === server.nodeId);
+    // The task's error can be left over from before the pause, and would then suggest the wrong fix.
+    const cause =
+      node?.availability === 'pause' ? describePausedNode(node.hostname) : adviceFor(server);
+    return `${server.name}${where} is not running: ${cause}`;
   }
   const age =
     server.lastSeenMs === null
@@ -21,6 +25,9 @@ export function describeUnresponsiveServer(server: ServerView, view: ClusterView
     ? `${server.name}${where} has not reported${age}${task}`
     : `${server.name}${where} has not reported yet${task}`;
 }
+
+export const describePausedNode = (hostname: string): string =>
+  `${hostname} is paused, so it cannot start a new container. Run: docker node update --availability active ${hostname}`;
 
 const IMAGE_MISSING = /no such image|not found: manifest|pull access denied/i;
 

@@ -1,5 +1,6 @@
 /** Swarm stops the container of an updated service even if the node cannot start the next one. */
 import { isChangingNode } from '../membership/placement';
+import { describePausedNode } from '../servers/unresponsive';
 import { type ClusterView } from '../situation';
 import { type DesiredService } from '../steps';
 import { findServiceDrifts } from './drift';
@@ -11,9 +12,7 @@ export function findStartObstacle(service: DesiredService, view: ClusterView): s
   const node = view.swarm?.nodes.find(({ id }) => isPinnedToNode(service, id));
   if (node === undefined) return null;
   const { id, hostname, availability } = node;
-  if (availability === 'pause') {
-    return `${hostname} is paused, so it cannot start a new container. Run: docker node update --availability active ${hostname}`;
-  }
+  if (availability === 'pause') return describePausedNode(hostname);
   const isFull = view.servers.some(
     (each) =>
       each.nodeId === id &&

@@ -59,6 +59,7 @@ export class Progress {
     const message = ready?.message ?? 'no operator leads';
     const flags = ADVICE.exec(message)?.[1];
     if (commandsLeft === 0) return ['L4', `the named commands had no effect: ${message}`];
+    if (this.#activateNamedNode(message)) return await this.check(commandsLeft - 1);
     if (this.#needsNoHelp()) return ['L4', `writes did not resume unaided: ${message}`];
     if (message.includes('durability to preferred')) {
       this.#lowerDurability();
@@ -170,6 +171,23 @@ export class Progress {
       contains(end, this.#commit!.at) &&
       contains(end, survivors[0]!.end);
     return mode === 'automatic' && survivors.some(isFit) && haveQuorums(state, names);
+  }
+
+  /**
+   * A server that only an update can repair needs a new container, which a paused node does not start.
+   * Any other server on such a node must have kept its container.
+   */
+  #activateNamedNode(message: string): boolean {
+    const node = this.#world.nodes.find(
+      ({ name, isPaused, postgres }) =>
+        isPaused &&
+        postgres?.temper.isDiskFull === true &&
+        message.includes(`docker node update --availability active ${name}`),
+    );
+    if (node === undefined) return false;
+    this.#world.trace('user', () => `activate ${node.name}`);
+    node.fill();
+    return true;
   }
 
   #lowerDurability(): void {
