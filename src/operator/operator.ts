@@ -18,6 +18,7 @@ import {
   type TopologyStability,
 } from '../core/failover/placement';
 import { type HeartbeatResponse, type NotLeaderResponse, type Report } from '../core/protocol';
+import { UNHEARD_LEADER_MAX_MS } from '../core/situation';
 import { type SpecRecord } from '../core/spec/spec';
 import { type GitSourceProblem, type ClusterStatus } from '../core/status';
 import { type SwarmLeadershipBalancer } from './swarm-leadership-balancer';
@@ -33,8 +34,6 @@ const LIST_EVERY_MS = 10_000;
 /** Shorter than the timeout with which a follower forwards a request. */
 const INFORMED_TIMEOUT_MS = 3_000;
 const INFORMED_POLL_MS = 50;
-/** Long enough for a leader to announce that a cluster is down before it makes way for another. */
-const INEFFECTIVE_MAX_MS = 55_000;
 /** Maximum number of clusters taken over concurrently. */
 const TAKEOVER_CONCURRENCY = 8;
 
@@ -347,7 +346,7 @@ export class Operator {
       this.#storedClusters?.size !== 0 &&
       [...this.#controllers.values()].every(({ isUnheard }) => isUnheard);
     const successor = this.#overlay === null ? undefined : findNextOperator(this.#overlay);
-    const isDue = this.#ports.clock.monotonicMs() - this.#effectiveAtMs > INEFFECTIVE_MAX_MS;
+    const isDue = this.#ports.clock.monotonicMs() - this.#effectiveAtMs > UNHEARD_LEADER_MAX_MS;
     if (!isIneffective) this.#effectiveAtMs = this.#ports.clock.monotonicMs();
     else if (isDue && successor !== undefined) {
       this.#ports.leadership.resign({
