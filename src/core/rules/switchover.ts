@@ -100,8 +100,9 @@ function hasServerOrConnectionFailed(found: ActiveRoleChange): boolean {
   if (from?.report == null || to?.report == null) return true;
   const end = endOfWal(found);
   // Reports can arrive while the responses are lost. The primary then never receives the order to stop.
-  if (end === null)
+  if (end === null) {
     return from.report.obeys?.task !== 'stop' || from.report.postgres.state === 'stopped';
+  }
   if (standby?.receivedLsn == null) return true;
   const received = positionAt(standby, standby.receivedLsn);
   return !hasReached(received, end, { diverged: false, unknown: false });
