@@ -198,6 +198,18 @@ describe('a standby with an upstream', () => {
     expect(settle(wanted).situation.state?.primary).to.equal('pg3');
   });
 
+  it("stays a switchover target while its upstream waits for the primary's port", () => {
+    const withPorts = (first: number, second: number): Spec['servers'] => [
+      { name: 'pg1', node: { hostname: 'n1' }, port: first },
+      { name: 'pg2', node: { hostname: 'n1' }, port: second },
+      ...SERVERS.slice(2),
+    ];
+    const before = settled({ servers: withPorts(5432, 5433) });
+    expect(followed(before)).to.equal('pg2');
+    const edited = withSpec(before, { servers: withPorts(5434, 5432), primary: 'pg2' });
+    expect(followed(edited)).to.equal('pg1');
+  });
+
   it('uses the primary during startup', () => {
     const starting: PostgresReport = { state: 'starting', recoveryBytes: null };
     expect(followed(withReport(tree, 'pg3', { postgres: starting }))).to.equal('pg1');

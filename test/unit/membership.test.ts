@@ -116,6 +116,22 @@ describe('an edit that changes several things', () => {
     );
   });
 
+  it('reports why the interim primary cannot take over', () => {
+    const edited = withSpec(pair, { servers: [on('a', 'n1'), pg2], primary: 'a' });
+    const refusal = {
+      generation: edited.record.generation,
+      to: 'pg2',
+      because: 'pg1 did not stop',
+      at: edited.now,
+      attempts: 1,
+      hasCausedDowntime: true,
+    } as const;
+    const { conditions } = statusOf(settle(withState(edited, { refusal })).situation);
+    expect(conditions.find(({ type }) => type === 'PrimaryAsDeclared')?.message).to.include(
+      'pgswarm-orders-pg1 has not released port 5432 yet, which first requires a switchover to pg2: the last attempt was aborted: pg1 did not stop',
+    );
+  });
+
   for (const [name, before, edit] of [
     ['replaces the synchronous standby', synchronousPair, { servers: [pg1, pg3] }],
     [

@@ -33,6 +33,7 @@ import {
   type ReplicationTree,
 } from './tree';
 import { describeDiskFault, hasPersistentDiskFault } from '../servers/disk-health';
+import { findPortHolder } from '../membership/placement';
 import { pluralize } from '../plural';
 
 /** How long a standby must stream without interruption before it is used as an upstream. */
@@ -175,20 +176,22 @@ function directStreamingReason(view: ClusterView, server: ServerView): string | 
 
 /**
  * Checks that enough standbys stream directly from the primary. Cascading standbys cannot
- * acknowledge commits or be switchover targets.
+ * acknowledge commits or be switchover targets. A standby that is waiting for its port does not
+ * count, because releasing the port may require a switchover to another standby.
  */
 function checkDirectStandbyCount(view: ClusterView, server: ServerView): string | null {
   const isCurrentUpstream = getReportedUpstream(server, view) !== null;
   const needed = Math.max(1, view.situation.record.spec.replication.synchronous?.number ?? 0);
   const tree = replicationTree(view);
   const direct = view.servers.filter(
-    ({ name, spec, isRemoved }) =>
-      name !== tree.primary &&
-      !isRemoved &&
-      getUpstreamChain(name, tree).length === 0 &&
-      !hasDelayedReplay(spec) &&
-      view.spec.failover.priorities[name] !== 0 &&
-      checkUpstreamHealth(view, name, isCurrentUpstream) === null,
+    (each) =>
+      each.name !== tree.primary &&
+      !each.isRemoved &&
+      getUpstreamChain(each.name, tree).length === 0 &&
+      !hasDelayedReplay(each.spec) &&
+      view.spec.failover.priorities[each.name] !== 0 &&
+      findPortHolder(each, view) === null &&
+      checkUpstreamHealth(view, each.name, isCurrentUpstream) === null,
   );
   if (direct.length >= needed) return null;
   const wanted = pluralize(needed, 'one promotable standby', `${needed} promotable standbys`);

@@ -16,6 +16,7 @@ import { findSwitchoverBlocker, type SwitchoverBlocker } from '../failover/switc
 import { listOperations, listOthers } from '../operations/active';
 import { describeOperation, findWait } from '../operations/conflicts';
 import { type RequestKind } from '../operations/kinds';
+import { describeBlockedInterimPrimary, listInterimPrimaries } from '../membership/interim-primary';
 import { findPortHolder, findPortSuccessor } from '../membership/placement';
 import { mustReleasePort } from '../membership/port-release';
 import { findUncopiedFiles, isFailing } from '../membership/removal';
@@ -72,7 +73,8 @@ function findUnfinishedEdit(view: ClusterView, target: ServerView): SwitchoverBl
   const holder = findPortHolder(target, view);
   const { primary } = view;
   if (holder !== null && (holder !== primary?.service || listInterimPrimaries(view).length > 0)) {
-    return pending(`${holder.name} has not released port ${target.spec.port} yet`);
+    const interim = describeBlockedInterimPrimary(view, holder, obstacleOf);
+    return pending(`${holder.name} has not released port ${target.spec.port} yet${interim}`);
   }
   // Clients cannot reach the target directly until the old primary is gone, so that must be quick.
   const uncopied =
@@ -115,18 +117,6 @@ const findCloningServer = (view: ClusterView): ServerView | undefined =>
       !usesSharedStorage(view) &&
       !each.isRemoved &&
       view.state.volumes[each.name] === undefined &&
-      !isFailing(each, view),
-  );
-
-/** The standbys that can be the primary while the declared primary takes over the primary's port. */
-const listInterimPrimaries = (view: ClusterView): readonly ServerView[] =>
-  view.servers.filter(
-    (each) =>
-      ![view.spec.primary, view.state.primary].includes(each.name) &&
-      view.situation.record.spec.servers.some(
-        ({ name, late }) => name === each.name && late === undefined,
-      ) &&
-      failoverPriority(each.name, view) > 0 &&
       !isFailing(each, view),
   );
 
