@@ -2,6 +2,7 @@
  * Runs a range of seeds and prints a JSON line for each. Arguments: family, from, to (exclusive), step
  * and servers.
  */
+import { setImmediate } from 'node:timers/promises';
 import { FAMILIES, type Family } from './families';
 
 async function main(
@@ -14,6 +15,8 @@ async function main(
       trace: null,
     });
     console.log(JSON.stringify({ violation, events, simulatedMs }));
+    // A simulation never returns to the event loop, so its weak references keep their targets alive.
+    await setImmediate();
   }
   // Exit explicitly, because leftover handles could keep the process alive.
   process.stdout.write('', () => process.exit(0));
