@@ -16,6 +16,7 @@ describe('clusters whose Swarm is being administered', () => {
     [655345, 'update a failed promotion target while its predecessor waits for it'],
     [656053, 'name the paused node that keeps a repaired primary from starting'],
     [656307, 'repair a service although no server reports and the leaders take turns'],
+    [658138, "name the command if no running process has seen the primary's position"],
   ] as const) {
     it(title, async () => {
       const { violation } = await FAMILIES.swarm(seed, { servers: null, trace: null });

@@ -16,6 +16,7 @@ import { type Postgres } from '../world/postgres';
 import { contains, type Position } from '../world/wal';
 import { type World } from '../world/world';
 import { CONTAINER_REMOVED, POWER_LOST, type OpenFault } from './faults';
+import { PositionWitnesses } from './position-witnesses';
 import { promotionWarning } from '../../../src/cli/commands/promote';
 
 /** The time within which writes must resume. It includes elections of Swarm and of the operators. */
@@ -30,6 +31,7 @@ const ADVICE = /pgswarm promote \S+ SERVER((?: --[a-z-]+)*)/;
 export class Progress {
   readonly #world: World;
   readonly #open: OpenFault[];
+  readonly #witnesses: PositionWitnesses;
   #decided: (Extract<WorldEvent, { kind: 'decided' }> & { readonly atMs: number }) | null = null;
   #commit: { readonly at: Position; readonly atMs: number } | null = null;
   /** The end of the WAL that the previous primary may have acknowledged before a failover. */
@@ -38,6 +40,7 @@ export class Progress {
   constructor(world: World, open: OpenFault[]) {
     this.#world = world;
     this.#open = open;
+    this.#witnesses = new PositionWitnesses(world);
     world.listen((event, atMs) => {
       if (event.kind === 'state' && event.before !== null) {
         const { before, after } = event;
@@ -161,6 +164,7 @@ export class Progress {
     const survivors = this.#survivors();
     const names = survivors.map(({ server }) => server);
     if (names.includes(state.primary ?? '')) return true;
+    if (state.sync.wanted === null && !this.#witnesses.exist(names)) return false;
     // A survivor that is behind another cannot know that the rest was never acknowledged.
     const isFit = ({ server, end, data }: Postgres): boolean =>
       priorities[server] !== 0 &&
