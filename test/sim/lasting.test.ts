@@ -31,6 +31,7 @@ describe('clusters whose faults stay in place', () => {
     [530688, 'name the forced promotion while isolated operators take turns'],
     [531382, 'keep the commits of an asynchronous successor that wrote without an operator'],
     [532064, 'resume writes with the advised durability if no standby is reachable'],
+    [665033, 'move the leadership away from an isolated promotion target that cannot start'],
     [1000094, 'move the leadership away from an isolated primary that cannot commit'],
   ] as const) {
     it(title, async () => {

@@ -23,6 +23,8 @@ export function describeLastResort(view: ClusterView): string {
     hasNoDataDirectory(server.volume) ||
     (server === primary && server.report?.problem != null);
   const reporting = servers.filter(({ report }) => report !== null);
+  // A leader that is cut off cannot hear the servers on other nodes, although they may be healthy.
+  if (view.situation.observation.isCutOff === true && reporting.length < servers.length) return '';
   return reporting.length > 0 && reporting.every(isUnusable)
     ? '. If no server with usable data returns, restore the most recent archive or off-site copy into a new cluster (spec.bootstrap.restore)'
     : '';

@@ -147,13 +147,23 @@ function reachesTooFewServers(view: ClusterView): boolean {
   return servers.filter(({ report }) => report !== null).length < (countServersToReach(view) ?? 0);
 }
 
+/** The servers of which the leader must reach at least one to replace the primary. */
+function listServersForReplacement({ state, servers }: ClusterView): readonly string[] {
+  if (state.request !== null) return [state.request.to];
+  const peers = state.contract?.peers ?? [];
+  // A contract can have no peers, for example during a promotion. Any standby will then do.
+  return peers.length > 0
+    ? peers
+    : servers.map(({ name }) => name).filter((name) => name !== state.primary);
+}
+
 /** Whether the leader can neither keep the primary committing nor replace it. */
 export function isOutOfTouch(view: ClusterView): boolean {
-  const { primary, servers, state, nowMs, situation } = view;
+  const { primary, servers, nowMs, situation } = view;
   if (nowMs - situation.observation.leadingSinceMs < CONTACT_TIMEOUT_MS) return false;
   if (reachesTooFewServers(view)) return true;
   if (primary?.report !== null && !needsReplacement(view)) return false;
-  const needed = state.request === null ? (state.contract?.peers ?? []) : [state.request.to];
+  const needed = listServersForReplacement(view);
   // The servers within reach may be too few for a failover, or unfit for it.
   const { acceptedAtMs, leadingSinceMs } = situation.observation;
   const { ttlMs, delayMs } = view.spec.failover;

@@ -227,7 +227,10 @@ export const promotionWaitRules: readonly Rule[] = [
     when: (view) => findRoleChangeInPhase(view, 'promoting'),
     because: ({ change, to }, view) => {
       const problem = to?.report?.problem;
-      return `${change.to ?? ''} is being promoted${problem == null ? '' : `; ${problem.message}`}${isPromotionOverdue(view) || isPrimaryNodeDown(view) ? describeForcedPromotion(view) : ''}`;
+      // Operators that are cut off take turns, and a turn can end before the promotion is overdue.
+      const isBlocked = view.situation.observation.isCutOff === true && problem !== null;
+      const needsAdvice = isBlocked || isPromotionOverdue(view) || isPrimaryNodeDown(view);
+      return `${change.to ?? ''} is being promoted${problem == null ? '' : `; ${problem.message}`}${needsAdvice ? describeForcedPromotion(view) : ''}`;
     },
     condition: { type: 'Ready', reason: 'Promoting' },
     blocks: true,
