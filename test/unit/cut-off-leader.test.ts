@@ -13,7 +13,7 @@ const LEADING_MS = 12_000;
 function viewOf(options: { isCutOff: boolean; hearsStandby: boolean }): ClusterView {
   const situation = withReport(running(), 'pg1', {
     postgres: stoppedReport('in production', LSN),
-    problem: { code: 'PostgresExited', message: 'PostgreSQL exited', kind: 'transient' },
+    problem: { reason: 'StartFailed', message: 'PostgreSQL exited' },
   });
   const contract = { ttlMs: 5000, peers: [] };
   const view = buildClusterView(situation, { ...situation.state!, contract });
