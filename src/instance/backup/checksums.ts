@@ -17,7 +17,7 @@ const READ_BYTES_MAX = 1024 * 1024;
 
 /**
  * Describes the first mismatch, or returns null if all files match. Throws if the check could not
- * be completed.
+ * be completed. Reading a large backup takes hours, so files that change meanwhile are read again.
  */
 export async function findChecksumMismatch(
   directory: string,
@@ -28,11 +28,25 @@ export async function findChecksumMismatch(
     const found = await stat(join(directory, path)).catch(fallbackIfNotFound(null));
     if (found === null) return `${path} is missing`;
   }
-  for (const file of files) {
+  const verified = new Map<string, string>();
+  // The second pass reads only the files whose attributes have changed.
+  for (const file of [...files, ...files]) {
+    run.signal.throwIfAborted();
+    run.progress();
+    const attributes = await readAttributes(join(directory, file.path));
+    if (attributes !== null && verified.get(file.path) === attributes) continue;
     const mismatch = await verifyFileChecksum(directory, file, run);
     if (mismatch !== null) return mismatch;
+    if (attributes !== null) verified.set(file.path, attributes);
   }
   return null;
+}
+
+/** Returns the attributes that change when a file is written or replaced, or null if they cannot be read. */
+async function readAttributes(path: string): Promise<string | null> {
+  // The caller then reads the file, which encounters the same error and reports it.
+  const found = await stat(path).catch(() => null);
+  return found && `${found.ino} ${found.size} ${found.mtimeMs}`;
 }
 
 export async function verifyFileChecksum(

@@ -2,7 +2,7 @@
  * Verifies the checksums of local backups that are suspected of being damaged, and records the
  * result.
  */
-import { rm, stat } from 'node:fs/promises';
+import { rm, stat, utimes } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { type Log } from '../../adapters/log';
@@ -20,7 +20,10 @@ import { findChecksumMismatch } from './checksums';
 
 /** A marker file in the backup's directory that lets a pending check survive a restart. */
 const SUSPECT = 'suspect';
-/** An empty marker file. Its modification time records the last successful check. */
+/**
+ * An empty marker file. Its modification time is the start of the last successful check, so that the
+ * scrub notices a file that changed during the check.
+ */
 const CHECKED = 'checked';
 /**
  * The interval between checks of a damaged backup. It is rechecked because an I/O error may have
@@ -135,13 +138,14 @@ export class BackupIntegrityChecker {
     const { release } = await catalogue.lease(id);
     try {
       const startedAtMs = performance.now();
+      const startedAt = new Date();
       const mismatch = await this.#findMismatch(id, run);
       // The result of this check is obsolete if a repair finished in the meantime.
       if (catalogue.wasIntactAfter(id, startedAtMs)) return true;
       // This throws if the backup's entire directory is missing, for example because the volume was
       // unmounted.
       await catalogue.get(id);
-      await this.#record(id, mismatch).catch((error: unknown) => this.#warn(id, error));
+      await this.#record(id, mismatch, startedAt).catch((error: unknown) => this.#warn(id, error));
       this.#suspects.delete(id);
       await this.#onChange();
       return mismatch === null;
@@ -160,9 +164,9 @@ export class BackupIntegrityChecker {
     }
   }
 
-  async #record(id: string, mismatch: string | null): Promise<void> {
+  async #record(id: string, mismatch: string | null, startedAt: Date): Promise<void> {
     if (mismatch === null) {
-      this.#unsavedChecks.set(id, Date.now());
+      this.#unsavedChecks.set(id, startedAt.getTime());
       await this.#catalogue.markIntact(id);
     } else {
       this.#log.error('The local copy of a backup is damaged', { id, cause: mismatch });
@@ -171,7 +175,9 @@ export class BackupIntegrityChecker {
     }
     await rm(this.#marker(id), { force: true });
     if (mismatch !== null) return;
-    await writeFileDurably(join(this.#catalogue.folderOf(id), CHECKED), '');
+    const checked = join(this.#catalogue.folderOf(id), CHECKED);
+    await writeFileDurably(checked, '');
+    await utimes(checked, startedAt, startedAt);
     this.#unsavedChecks.delete(id);
   }
 

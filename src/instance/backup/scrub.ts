@@ -17,6 +17,8 @@ import { type BackupIntegrityChecker } from './integrity';
  */
 const PAUSE_PER_FILE_MS = 10;
 const VERIFY_EVERY_MS = 30 * 24 * 3_600_000;
+/** The tolerated difference between the clocks of this server and of a file server. */
+const CLOCK_SKEW_MS = 60_000;
 
 export interface BackupScrubOptions {
   readonly catalogue: BackupCatalogue;
@@ -58,7 +60,9 @@ async function needsVerification(
   { signal, progress }: WorkerRunContext,
 ): Promise<boolean> {
   const verifiedAtMs = await integrity.lastVerifiedAtMs(id);
-  if (Date.now() - verifiedAtMs > VERIFY_EVERY_MS) return true;
+  const ageMs = Date.now() - verifiedAtMs;
+  // A check that is dated in the future would hide all changes until then.
+  if (ageMs > VERIFY_EVERY_MS || ageMs < -CLOCK_SKEW_MS) return true;
   const { directories, files } = await catalogue.readFileList(id);
   const attributes = async (path: string) => {
     signal.throwIfAborted();
