@@ -189,6 +189,12 @@ const HUNTS: readonly FixedLife[] = [
     'full.1 commit.1 force-inconsistent.5 commit.2',
   ),
   found(
+    'unmarked-segment',
+    'the primary is killed before it has marked a complete segment for archiving',
+    SINGLE,
+    'full.1 commit.1 kill-unmarked.1 commit.2 verify.1',
+  ),
+  found(
     'half-rewound-primary',
     'the only server has an interrupted rewind, and is restored in place',
     SINGLE,

@@ -29,6 +29,7 @@ export const SITUATIONS = [
   'a loaded dump',
   'an accepted restore to a target within a backup',
   'a kill during a large write',
+  'a complete segment without a status file',
   'a failover from a primary that cannot start',
   'a segment without its padding',
   'damaged WAL',

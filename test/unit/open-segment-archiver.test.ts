@@ -61,6 +61,17 @@ describe('open segment archiving', () => {
     expect(store.has({ kind: 'history', timeline: 3 })).to.equal(false);
   });
 
+  it('stores a segment without a .ready file as soon as the server has left it', async () => {
+    const file = { kind: 'segment', timeline: 1, segment: '000000010000000000000005' } as const;
+    await following.follow({ timeline: 1, lsn: '0/500100' });
+    expect(store.has(file)).to.equal(false);
+    writeFileSync(join(root, 'pg_wal', '000000010000000000000006'), Buffer.alloc(segmentBytes));
+    await following.follow({ timeline: 1, lsn: '0/600100' });
+    expect(await store.get(file, join(root, 'copy'))).to.equal(true);
+    const stored = readFileSync(join(root, 'copy'));
+    expect(stored.equals(Buffer.alloc(segmentBytes, file.segment))).to.equal(true);
+  });
+
   for (const lsn of ['0/500200', '0/500300']) {
     it(`replaces WAL that it copied before pg_wal had it, at ${lsn}`, async () => {
       const name = '000000010000000000000005';

@@ -5,8 +5,9 @@ import { join } from 'node:path';
 import { segmentFile } from '../../src/core/archive/wal-files';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
 import {
-  archiveInheritedSegments,
   archiveUnfinishedSegments,
+  archiveUnmarkedSegments,
+  findLastMarkedSegment,
   findNewestWalTimeline,
 } from '../../src/instance/archive/remaining-wal';
 import { describeStoredWal, readOpenCopy } from '../../src/instance/archive/stored-wal';
@@ -90,7 +91,7 @@ describe('the last WAL of a crashed server', () => {
   });
 });
 
-describe('the last segment of an ancestor timeline', () => {
+describe('a segment without a status file', () => {
   const [switched = Buffer.alloc(0)] = buildWal(database, SEGMENT, [500, 20_000]).segments;
   const cutOff = Buffer.from(switched).fill(0, PAGE);
   const recycled = Buffer.from(switched).fill('old WAL', 4 * PAGE);
@@ -105,11 +106,13 @@ describe('the last segment of an ancestor timeline', () => {
     { title: "gets the primary's padding in a recycled file", wal: recycled, isArchived: true },
     { title: 'is left out if the fork is within it', fork: '0/2000100', isArchived: false },
     { title: 'is left out if it is incomplete', wal: cutOff, isArchived: false },
+    { title: 'is archived if its timeline continues', timeline: 1, isArchived: true },
+    { title: 'is left out if it may still be open', timeline: 1, isLast: true, isArchived: false },
     { title: 'is not archived again after it has expired', status: 'done', isArchived: false },
   ];
   for (const { title, isArchived, ...given } of CASES) {
     it(title, async () => {
-      const { timeline = 2, fork = '0/3000000', wal = switched, status } = given;
+      const { timeline = 2, fork = '0/3000000', wal = switched, status, isLast = false } = given;
       const walDirectory = join(volume, 'pg_wal');
       const store = new ArchiveStore({
         ...database,
@@ -123,14 +126,19 @@ describe('the last segment of an ancestor timeline', () => {
       mkdirSync(join(walDirectory, 'archive_status'), { recursive: true });
       const path = join(walDirectory, NAME);
       writeFileSync(path, wal);
-      writeFileSync(join(walDirectory, `0000000${timeline}0000000000000003`), '');
+      const next = `0000000${timeline}0000000000000003`;
+      writeFileSync(join(walDirectory, next), '');
+      if (timeline === 1 && !isLast) {
+        writeFileSync(join(walDirectory, 'archive_status', `${next}.done`), '');
+      }
       const forks = [`1\t${fork}\t\n`, '2\t0/3000200\t\n'].slice(0, timeline - 1);
       writeFileSync(join(walDirectory, `0000000${timeline}.history`), forks.join(''));
       if (status !== undefined) {
         writeFileSync(join(walDirectory, 'archive_status', `${NAME}.${status}`), '');
       }
       expect(await findNewestWalTimeline(walDirectory)).to.equal(timeline);
-      await archiveInheritedSegments(timeline, { store, segmentBytes, walDirectory });
+      const last = await findLastMarkedSegment(walDirectory, segmentBytes);
+      await archiveUnmarkedSegments(last, { store, segmentBytes, walDirectory });
       const stored = store.locate(file);
       expect(stored !== null && readFileSync(stored.path).equals(switched)).to.equal(isArchived);
       expect(stored !== null).to.equal(isArchived);

@@ -70,9 +70,9 @@ import {
 } from './recovery-source';
 import { RecoveryWindowTracker } from './recovery-window';
 import {
-  archiveInheritedSegments,
   archiveUnfinishedSegments,
-  findNewestWalTimeline,
+  archiveUnmarkedSegments,
+  findLastMarkedSegment,
   refillEmptiedWal,
 } from './remaining-wal';
 import { ArchiveRepairer } from './repair';
@@ -305,7 +305,7 @@ export class Archive implements WalRetentionPort {
       for (const file of await listWalFilesReadyToArchive(walDirectory)) {
         await parts.store.put(file, join(walDirectory, formatWalFileName(file)));
       }
-      await this.putInherited();
+      await this.putUnmarked();
     })().catch((error: unknown) => {
       log.warn('Could not archive the remaining WAL at shutdown', { error: errorMessage(error) });
     });
@@ -607,13 +607,13 @@ export class Archive implements WalRetentionPort {
     return (await this.#options.isWalUnusable?.()) === true;
   }
 
-  /** Saves the unmarked segments of earlier timelines, if PostgreSQL stopped just after a promotion. */
-  async putInherited(): Promise<void> {
+  /** Saves the complete segments that PostgreSQL has not marked, if it stopped before they were noticed. */
+  async putUnmarked(): Promise<void> {
     if (this.#components === null) throw new Error('the WAL archive has not been opened yet');
     const { store, database } = this.#components;
     const { walDirectory } = this.#options;
-    const timeline = await findNewestWalTimeline(walDirectory);
-    await archiveInheritedSegments(timeline, { ...database, store, walDirectory });
+    const last = await findLastMarkedSegment(walDirectory, database.segmentBytes);
+    await archiveUnmarkedSegments(last, { ...database, store, walDirectory });
   }
 
   /** Saves the last WAL of the data directory. PostgreSQL must be stopped. `fetched` has files from the store. */

@@ -14,6 +14,7 @@ import {
   segmentFileEndLsn,
   formatSegmentName,
   parseWalFileName,
+  segmentNumberAtLsn,
   segmentNumberBeforeLsn,
 } from '../../core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/errors';
@@ -32,7 +33,7 @@ import {
   type OpenSegmentCopierOptions,
   type OpenSegmentDamage,
 } from './open-segment';
-import { archiveInheritedSegments } from './remaining-wal';
+import { archiveUnmarkedSegments } from './remaining-wal';
 
 export interface OpenSegmentArchiverOptions extends OpenSegmentCopierOptions {
   readonly store: OpenSegmentCopierOptions['store'] &
@@ -56,8 +57,10 @@ const DAMAGE_CERTAIN_AFTER_MS = 5000;
 export class OpenSegmentArchiver {
   readonly #options: OpenSegmentArchiverOptions;
   readonly #segment: OpenSegmentCopier;
-  /** The timeline whose history files and inherited segments are known to be archived. */
+  /** The timeline whose history files are known to be archived. */
   #archivedTimeline = 1;
+  /** The last segment whose unmarked predecessors have been archived. */
+  #checkedSegment: string | null = null;
   #unarchived: readonly WalPositionSample[] = [];
   #damage: (OpenSegmentDamage & { readonly sinceMs: number }) | null = null;
   #switchedSegment: string | null = null;
@@ -140,7 +143,8 @@ export class OpenSegmentArchiver {
   async #copy(end: WalEndPosition, observed: TimestampedWalPosition | null): Promise<void> {
     try {
       await this.#options.store.open();
-      await this.#archiveAncestry(end.timeline);
+      await this.#archiveHistories(end.timeline);
+      await this.#archiveUnmarked(end);
       await this.#handleDamage(await this.#segment.follow(end));
       const bytes = comparePositions(this.#segment.end, end, { diverged: null, unknown: null });
       if (bytes === 0) this.#copied = observed;
@@ -177,11 +181,11 @@ export class OpenSegmentArchiver {
   }
 
   /**
-   * Archives the missing history files and segments that a restore needs to reach the current
+   * Archives the missing history files that a restore needs to reach the current
    * timeline. PostgreSQL archives only the history files that it creates, not those received
    * through a clone, rewind or switchover.
    */
-  async #archiveAncestry(timeline: number): Promise<void> {
+  async #archiveHistories(timeline: number): Promise<void> {
     const { store, histories, walDirectory } = this.#options;
     if (timeline === this.#archivedTimeline) return;
     for (const name of await readdir(walDirectory)) {
@@ -190,8 +194,17 @@ export class OpenSegmentArchiver {
       await store.put(file, join(walDirectory, name));
       await histories.tryLoad(store, file, join(walDirectory, name));
     }
-    await archiveInheritedSegments(timeline, this.#options);
     if (store.has({ kind: 'history', timeline })) this.#archivedTimeline = timeline;
+  }
+
+  /** Checks once for each segment that the server enters, because only then can one be left unmarked. */
+  async #archiveUnmarked({ timeline, lsn }: WalEndPosition): Promise<void> {
+    const { segmentBytes } = this.#options;
+    const current = { timeline, number: segmentNumberAtLsn(lsn, segmentBytes) };
+    const name = formatSegmentName(current, segmentBytes);
+    if (name === this.#checkedSegment) return;
+    await archiveUnmarkedSegments(current, this.#options);
+    this.#checkedSegment = name;
   }
 
   /**

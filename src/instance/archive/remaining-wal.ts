@@ -48,28 +48,34 @@ interface RemainingWalContext {
 
 type SegmentFile = Extract<WalFile, { kind: 'segment' }>;
 
+const list = (path: string): Promise<string[]> => readdir(path).catch(fallbackIfNotFound([]));
+
+/** Lists the files that are `.ready` or `.done`. */
+const listMarkedNames = async (walDirectory: string): Promise<readonly string[]> =>
+  (await list(join(walDirectory, 'archive_status'))).map((name) => name.split('.')[0] ?? '');
+
 /** Lists the segments in `pg_wal` that are neither `.ready` nor `.done`, oldest first. */
 async function listUnmarkedSegments(
   walDirectory: string,
   segmentBytes: number,
 ): Promise<readonly WalSegment[]> {
-  const list = (path: string): Promise<string[]> => readdir(path).catch(fallbackIfNotFound([]));
-  const statuses = new Set(
-    (await list(join(walDirectory, 'archive_status'))).map((name) => name.split('.')[0]),
-  );
+  const statuses = new Set(await listMarkedNames(walDirectory));
   return (await list(walDirectory))
     .toSorted()
     .flatMap((name) => (statuses.has(name) ? [] : (parseWalSegmentName(name, segmentBytes) ?? [])));
 }
 
 /**
- * Archives the unmarked segments that `timeline` needs from its ancestors. A standby that replays a
- * switch record moves to the next segment, although the walreceiver marks a segment only after it has
- * received the padding. A promotion at that boundary archives no `.partial` file either (xlog.c,
- * `CleanupAfterArchiveRecovery`), so the segment would be missing until a checkpoint tries to remove it.
+ * Archives the unmarked segments that precede `current` in its history. Each would otherwise be missing
+ * until a checkpoint tries to remove it. PostgreSQL leaves a complete segment unmarked in these cases:
+ *
+ * - It crashes after writing the segment's end, or cannot create the `.ready` file (xlog.c, `XLogWrite`).
+ *   Crash recovery does not create the file.
+ * - A standby replays a switch record and is promoted before it has received the padding. A promotion at
+ *   that boundary archives no `.partial` file either (xlog.c, `CleanupAfterArchiveRecovery`).
  */
-export async function archiveInheritedSegments(
-  timeline: number,
+export async function archiveUnmarkedSegments(
+  current: WalSegment,
   {
     store,
     segmentBytes,
@@ -80,12 +86,15 @@ export async function archiveInheritedSegments(
     readonly walDirectory: string;
   },
 ): Promise<void> {
+  const { timeline } = current;
   const historyPath = join(walDirectory, timelineHistoryFileName(timeline));
   const text = await readFile(historyPath, 'utf8').catch(fallbackIfNotFound(''));
   const lineage = { timeline, history: parseTimelineHistory(text) };
   for (const segment of await listUnmarkedSegments(walDirectory, segmentBytes)) {
     const file = segmentFile(segment, segmentBytes);
-    if (segment.timeline >= timeline || store.has(file)) continue;
+    const isEarlier =
+      segment.timeline === timeline ? segment.number < current.number : segment.timeline < timeline;
+    if (!isEarlier || store.has(file)) continue;
     if (!isSegmentInTimelineHistory(segment, lineage, segmentBytes)) continue;
     const path = join(walDirectory, formatSegmentName(segment, segmentBytes));
     // An incomplete file is not damaged. Another server has the rest of that segment.
@@ -96,9 +105,22 @@ export async function archiveInheritedSegments(
 
 /** The timeline of the newest segment. The control file lags behind it after a promotion. */
 export async function findNewestWalTimeline(walDirectory: string): Promise<number> {
-  const names = await readdir(walDirectory).catch(fallbackIfNotFound([]));
+  const names = await list(walDirectory);
   const newest = names.toSorted().findLast((name) => parseWalFileName(name)?.kind === 'segment');
   return parseWalFileName(newest ?? '')?.timeline ?? 1;
+}
+
+/** Returns the last segment of the newest timeline that has a status file, or else its segment 0. */
+export async function findLastMarkedSegment(
+  walDirectory: string,
+  segmentBytes: number,
+): Promise<WalSegment> {
+  const timeline = await findNewestWalTimeline(walDirectory);
+  const last = (await listMarkedNames(walDirectory))
+    .toSorted()
+    .map((name) => parseWalSegmentName(name, segmentBytes))
+    .findLast((segment) => segment?.timeline === timeline);
+  return last ?? { timeline, number: 0 };
 }
 
 /** PostgreSQL must be stopped. */

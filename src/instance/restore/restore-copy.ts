@@ -361,7 +361,7 @@ export async function archiveRemainingWal({
         'Repair the archive volume, or undo the operation';
       throw new OperatingError('transient', 'ArchiveFailed', message);
     };
-  await archive.putInherited().catch(failTo('the WAL of earlier timelines'));
+  await archive.putUnmarked().catch(failTo('earlier WAL segments'));
   for (const { name, path } of await listUnarchivedWal(dataDirectory(environment.dataVolume))) {
     const file = parseWalFileName(name);
     if (file !== null) await archive.put(file, path).catch(failTo(name));

@@ -10,7 +10,7 @@ import {
   writeFileSync,
   writeSync,
 } from 'node:fs';
-import { chown, mkdir } from 'node:fs/promises';
+import { chmod, chown, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Report } from '../../../src/core/protocol/report';
@@ -289,6 +289,26 @@ async function killWhileWriting(life: Life): Promise<void> {
   await place.sessions.close();
 }
 
+/**
+ * Leaves the state of a crash after PostgreSQL has written the end of a segment, but before it has
+ * created the `.ready` file. A random kill rarely occurs at that moment.
+ */
+async function killBeforeMarking(life: Life): Promise<void> {
+  const { place, primary } = life;
+  const statuses = join(dataVolume(life, primary), 'pgdata/pg_wal/archive_status');
+  await untilEverywhere(life, await mark(life));
+  await chmod(statuses, 0o500);
+  const [switched] = await life.sql('app', 'select pg_walfile_name(pg_switch_wal()) as name');
+  life.say(`killing the container of ${primary}`);
+  const restart = await place.swarm.takeDown(primary);
+  if (!readdirSync(statuses).some((name) => name.startsWith(String(switched!['name'])))) {
+    life.reached.add('a complete segment without a status file');
+  }
+  await chmod(statuses, 0o700);
+  restart();
+  await place.sessions.close();
+}
+
 /** Overwrites part of a commit in the primary's `pg_wal`, where no crash recovery will need it. */
 async function damageWal(life: Life): Promise<void> {
   const { primary } = life;
@@ -375,6 +395,7 @@ export const DAMAGING: Readonly<Record<string, Verb>> = {
   'force-inconsistent': { weight: ordinarily(1), act: forceInconsistent },
   'start-by-hand': { weight: ordinarily(1), act: startByHand },
   'kill-writing': { weight: ordinarily(2), act: killWhileWriting },
+  'kill-unmarked': { weight: ordinarily(1), act: killBeforeMarking },
   'damage-wal': { weight: ordinarily(3), act: damageWal },
   'damage-backup': { weight: ordinarily(1), act: damageBackup },
   clock: { weight: ordinarily(2), act: (life, random) => jumpClock(life, random, null) },
