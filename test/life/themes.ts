@@ -76,6 +76,7 @@ const THEMES = {
         'damage-wal',
         'damage-backup',
         'kill-writing',
+        'kill-unmarked',
         'latest',
       ],
       [...CHECKS, 'clone'],
