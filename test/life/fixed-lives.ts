@@ -298,6 +298,10 @@ export const FIXED_LIVES: readonly FixedLife[] = [
     'a major upgrade is completed and undone if the only standby is delayed',
   ),
   majorUpgrade(
+    'slow-restart',
+    'a major upgrade gives way to a failover if the converted primary does not return in time',
+  ),
+  majorUpgrade(
     'lost-primary',
     'a major upgrade can be undone if the primary is lost before a standby is cloned',
   ),

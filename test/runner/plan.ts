@@ -30,6 +30,8 @@ const filesIn = (folder: string): readonly string[] =>
 const INTEGRATION_WIDTH = 4;
 /** More concurrent clusters than this starve each other on two CPUs and fail over spontaneously. */
 const LIFE_WIDTH = 3;
+/** A killed primary must return within 15 s. Beside other clusters, its restart can take longer. */
+const TIMED_LIFE = 'upgrade-crashes';
 
 /** The integration files of `npm test`, slowest first. They need only Debian's packages. */
 const CORE = words(`
@@ -146,7 +148,10 @@ const LINTERS: Queue = {
 const checks = (): Part => ({ name: 'check', queues: [LINTERS, { jobs: [fastTestsJob()] }] });
 
 /** This file measures how soon killed processes have exited, which other jobs would delay. */
-const watchdog = (): Part => ({ name: 'watchdog', queues: [{ jobs: integration(['watchdog']) }] });
+const watchdog = (...otherTimedJobs: Jobs): Part => ({
+  name: 'watchdog',
+  queues: [{ jobs: [...integration(['watchdog']), ...otherTimedJobs] }],
+});
 
 function randomSeeds(first: number, last: number): Job {
   const job = simulationJob('random');
@@ -185,6 +190,7 @@ function everything(): readonly Part[] {
   const others = filesIn('integration').filter(
     (name) => ![...SLOWEST, ...SWARM_ADAPTERS, 'watchdog'].includes(name),
   );
+  const lives = FIXED_LIVES.map(({ name }) => name).filter((name) => name !== TIMED_LIFE);
   const withSkips = (job: Job): Job =>
     job.name === 'integration/import-follow' ? { ...job, expectedSkips: SINCE_18 } : job;
   return [
@@ -199,13 +205,13 @@ function everything(): readonly Part[] {
         { jobs: integration([...SLOWEST, ...others]).map(withSkips), width: INTEGRATION_WIDTH },
       ],
     },
-    watchdog(),
+    watchdog(lifeJob(TIMED_LIFE)),
     // The simulation has the lowest priority, and would exceed its time limit beside a long part.
     { name: 'simulation', queues: [simulation()] },
     { name: 'versions', queues: [{ jobs: otherVersions(), width: INTEGRATION_WIDTH }] },
     {
       name: 'life',
-      queues: [{ jobs: FIXED_LIVES.map(({ name }) => lifeJob(name)), width: LIFE_WIDTH }],
+      queues: [{ jobs: lives.map(lifeJob), width: LIFE_WIDTH }],
     },
     swarms('swarm-failover', [
       e2e('story pair failover client tutorial cascade incidents'),

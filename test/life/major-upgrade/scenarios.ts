@@ -208,7 +208,7 @@ async function crashes(life: UpgradeLife): Promise<void> {
       life.wanted.servers.every((each) => !life.hasFile(each, 'pgdata.undo')),
     );
   }
-  // From here on, the upgrade is complete on disk, so it resumes.
+  // From here on, the upgrade is complete on disk, so it resumes if the primary returns in time.
   const [standby = ''] = life.standbys;
   const upgrading = killAt(life, life.primary, 'pgdata.before-upgrade');
   for (const path of ['pgdata.undo/base', 'pgdata.new/base', 'pgdata.before-upgrade']) {
@@ -282,6 +282,29 @@ async function lostPrimary(life: UpgradeLife): Promise<void> {
   await life.expectData(17);
 }
 
+/** The primary has converted its data, but stays down before any operator has learned of the result. */
+async function slowRestart(life: UpgradeLife): Promise<void> {
+  await life.declare();
+  life.startWriting();
+  const command = life.place.type('major-upgrade', CLUSTER, '--yes', ...WAIT);
+  await untilFile(life, 'pg1', 'pgdata/global/pg_control.old');
+  let restart = (): void => expect.fail('pg1 was not taken down');
+  await life.place.replaceLeader(async () => {
+    await untilFile(life, 'pg1', 'pgdata.before-upgrade');
+    restart = await life.place.swarm.takeDown('pg1');
+  });
+  await life.until('a failover', ({ primary }) => primary === 'pg2');
+  restart();
+  const { code, text } = await command;
+  life.say(text);
+  expect(code).to.not.equal(0);
+  await life.until('writes', claimsWritable);
+  await life.apply({});
+  await life.expectData(17);
+
+  await upgradeWhileWriting(life);
+}
+
 /** A delayed standby lacks the latest rows, so the primary must keep the old data itself. */
 async function delayedStandby(life: UpgradeLife): Promise<void> {
   await life.declare();
@@ -314,5 +337,6 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     wanted: { ...PAIR, more: { servers: WITH_DELAYED_STANDBY } },
     run: delayedStandby,
   },
+  'slow-restart': { wanted: PAIR, run: slowRestart },
   'lost-primary': { wanted: { ...PAIR, servers: ['pg1', 'pg2', 'pg3'] }, run: lostPrimary },
 };
