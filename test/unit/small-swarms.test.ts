@@ -8,6 +8,8 @@ import { decide } from '../../src/core/decide';
 import { type NodeDiagnostics } from '../../src/core/doctor/diagnostics';
 import { checkCriticalNodes } from '../../src/core/doctor/managers';
 import { isLeaseExpired } from '../../src/core/failover/primary-failure';
+import { SWARM_LEADERSHIP_TRANSFER_LABEL } from '../../src/core/failover/swarm-lead';
+import { isPairOnOnlyManagers } from '../../src/core/failover/two-managers';
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { buildClusterView } from '../../src/core/build-view';
 import { computeReliabilityEstimates } from '../../src/core/spec/expectations';
@@ -42,6 +44,43 @@ async function cli(cluster: ClusterSnapshot, ...args: string[]): Promise<string>
   await runCli(args, portsOf(await world(cluster), output));
   return output.text().replaceAll(/\s+/g, ' ');
 }
+
+describe('isPairOnOnlyManagers', () => {
+  const matching = (declared: typeof pairSpec, state = pair.state) =>
+    ['n1', 'n2', 'n3', 'n1 n2', 'n1 n3', 'n2 n3', 'n1 n2 n3'].filter((managers) =>
+      isPairOnOnlyManagers(declared, state, nodesWith(managers)),
+    );
+
+  it('holds only if the primary and its standby run on the two managers', () => {
+    expect(matching(pairSpec)).to.deep.equal(['n1 n2']);
+    expect(matching(pairSpec, null)).to.deep.equal(['n1 n2']);
+    expect(matching({ ...pairSpec, servers })).to.deep.equal([]);
+    expect(matching({ ...pairSpec, sharedStorage: { path: '/mnt' } })).to.deep.equal([]);
+  });
+
+  it('ignores delayed standbys, and follows the data of a server that is to move', () => {
+    const late = { replication: 'archive', applyDelayMs: 0, hotStandby: true } as const;
+    const [pg1, pg2, pg3] = [servers[0]!, servers[1]!, servers[2]!];
+    expect(matching({ ...pairSpec, servers: [pg1, pg2, { ...pg3, late }] })).to.deep.equal([
+      'n1 n2',
+    ]);
+    expect(matching({ ...pairSpec, servers: [pg1, { ...pg2, node: pg3.node }] })).to.deep.equal([
+      'n1 n2',
+    ]);
+  });
+
+  it('counts a briefly demoted manager', () => {
+    const labels = { [SWARM_LEADERSHIP_TRANSFER_LABEL]: 'moving 2026-01-01' };
+    const nodes = nodesWith('n1 n2').map((each) => (each.isManager ? each : { ...each, labels }));
+    expect(isPairOnOnlyManagers(pairSpec, pair.state, nodes)).to.equal(false);
+  });
+
+  it('follows the record until the Swarm has been observed', () => {
+    const leaseless = { ...pair.state!, contract: null };
+    expect(isPairOnOnlyManagers(pairSpec, pair.state, undefined)).to.equal(false);
+    expect(isPairOnOnlyManagers(pairSpec, leaseless, undefined)).to.equal(true);
+  });
+});
 
 describe('self-renewal of the lease', () => {
   it('is used only if both servers of a pair run on the two managers', () => {

@@ -10,20 +10,13 @@
 import { type ObservedNode } from '../observation';
 import { type LeaseContract, type Report } from '../protocol';
 import { type ClusterView } from '../situation';
-import { isTemporarilyDemoted } from './swarm-lead';
+import { listManagers } from './two-managers';
 
 export interface ServerPlacement {
   readonly nodes: readonly ObservedNode[];
   readonly servers: readonly { readonly name: string; readonly nodeId: string | null }[];
   readonly primary: string | null;
 }
-
-/**
- * Returns all Swarm managers, including those that are down, because they still affect the quorum
- * size.
- */
-export const listManagers = (nodes: readonly ObservedNode[]): readonly ObservedNode[] =>
-  nodes.filter((node) => node.isManager || isTemporarilyDemoted(node));
 
 /**
  * Whether the primary needs to renew its own lease. This is the case if it runs on one of two

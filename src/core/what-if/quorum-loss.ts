@@ -5,11 +5,11 @@
  */
 import { countOptionalPeers, maxUnreachablePeers } from '../failover/contract';
 import {
-  listManagers,
   needsSelfRenewal,
   supportsSelfRenewal,
   type ServerPlacement,
 } from '../failover/self-renewal';
+import { listManagers } from '../failover/two-managers';
 import { type ObservedNode } from '../observation';
 import { type LeaseContract, type SyncStandbySet } from '../protocol';
 import { hasDelayedReplay } from '../replication/delayed';

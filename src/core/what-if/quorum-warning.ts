@@ -1,5 +1,5 @@
 /** Describes which node failures stop writes on a Swarm with one or two managers. */
-import { listManagers } from '../failover/self-renewal';
+import { listManagers } from '../failover/two-managers';
 import {
   findCriticalNodes,
   findPrimaryNode,

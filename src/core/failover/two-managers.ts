@@ -1,0 +1,38 @@
+/** Recognizes the layout in which a primary runs without a lease. See docs/development/decisions/019. */
+import { type ObservedNode } from '../observation';
+import { type Spec } from '../spec/spec';
+import { type ClusterState } from '../state';
+import { resolveNode } from '../swarm/nodes';
+import { isTemporarilyDemoted } from './swarm-lead';
+
+/** Includes managers that are down or briefly demoted, because they affect the quorum size. */
+export const listManagers = (nodes: readonly ObservedNode[]): readonly ObservedNode[] =>
+  nodes.filter((node) => node.isManager || isTemporarilyDemoted(node));
+
+/**
+ * Whether the primary runs on one of two managers, and losing the other would leave no operator and
+ * too few standbys to extend a lease. Shared storage is excluded, because it needs the lease.
+ *
+ * `nodes` is the last observation, however old. Without one, the record shows the last result.
+ */
+export function isPairOnOnlyManagers(
+  spec: Pick<Spec, 'primary' | 'servers' | 'sharedStorage'>,
+  state: Pick<ClusterState, 'primary' | 'volumes' | 'contract'> | null,
+  nodes: readonly ObservedNode[] | undefined,
+): boolean {
+  if (spec.sharedStorage !== undefined) return false;
+  if (nodes === undefined) return state?.contract === null;
+  const placed = spec.servers.flatMap(({ name, node, late }) => {
+    const declared = resolveNode(node, nodes);
+    const nodeId = state?.volumes[name]?.nodeId ?? ('nodeId' in declared ? declared.nodeId : null);
+    return late === undefined ? [{ name, nodeId }] : [];
+  });
+  const own = placed.find(({ name }) => name === (state?.primary ?? spec.primary))?.nodeId;
+  const managers = listManagers(nodes);
+  const others = managers.filter(({ id }) => id !== own);
+  if (managers.length !== 2 || others.length !== 1) return false;
+  const remote = placed.filter(({ nodeId }) => nodeId !== own);
+  // The primary can do without the promise of one standby, if there are several.
+  const lost = remote.filter(({ nodeId }) => nodeId === others[0]?.id);
+  return lost.length > (remote.length > 1 ? 1 : 0);
+}
