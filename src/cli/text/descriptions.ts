@@ -283,8 +283,8 @@ export const COMMAND_DESCRIPTIONS = {
       'pgswarm image build',
       'pgswarm image load',
       'pgswarm image load --to ada@n2,ada@n3',
-      'pgswarm image build --postgres 16 --tag registry.example.com/pgswarm:0.5.0-pg16',
-      'pgswarm image push registry.example.com/pgswarm:0.5.0-pg16',
+      'pgswarm image build --postgres 16 --tag registry.example.com/pgswarm:0.6.0-pg16',
+      'pgswarm image push registry.example.com/pgswarm:0.6.0-pg16',
       'pgswarm image build --from postgis/postgis:18-3.6',
     ],
   },
@@ -294,7 +294,7 @@ export const COMMAND_DESCRIPTIONS = {
     summary: 'install the operator, or change its options',
     examples: [
       'pgswarm install --page',
-      'pgswarm install --image registry.example.com/pgswarm:0.5.0',
+      'pgswarm install --image registry.example.com/pgswarm:0.6.0',
       'pgswarm install --git https://git.example.com/team/fleet.git --git-path clusters',
       'pgswarm install --no-page --metrics-port off',
     ],
@@ -321,7 +321,7 @@ export const COMMAND_DESCRIPTIONS = {
     summary: 'upgrade the operators or the servers',
     examples: [
       'pgswarm upgrade',
-      'pgswarm upgrade --image registry.example.com/pgswarm:0.5.0',
+      'pgswarm upgrade --image registry.example.com/pgswarm:0.6.0',
       'pgswarm upgrade orders',
     ],
   },
