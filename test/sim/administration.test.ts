@@ -26,7 +26,7 @@ describe('clusters whose Swarm is being administered', () => {
 
   it('update a server that cannot start PostgreSQL during its promotion', async () => {
     const options = { servers: null, trace: null };
-    const { violation } = await runLastingSeed(1, options, REPAIRING_UPDATE_FAULTS);
+    const { violation } = await runLastingSeed(1, options, { later: REPAIRING_UPDATE_FAULTS });
     expect(violation).to.equal(null);
   });
 });

@@ -16,7 +16,8 @@ export const FAMILIES = {
   lasting: runLastingSeed,
   partitions: runPartitionSeed,
   requests: (seed, { trace }) => runRequestSeed(seed, trace),
-  swarm: (seed, options) => runLastingSeed(seed, options, listAdministrationFaults(seed)),
+  swarm: (seed, options) =>
+    runLastingSeed(seed, options, { later: listAdministrationFaults(seed) }),
 } as const satisfies Record<string, Run>;
 
 export type Family = keyof typeof FAMILIES;

@@ -14,6 +14,8 @@ export interface LastingFault {
   readonly prepare?: (world: World) => Promise<void>;
   /** Removes what would keep the cluster from converging, after progress has been checked. */
   readonly cleanUp?: (world: World) => void;
+  /** Overrides the random choice of the node. */
+  readonly findNode?: (world: World) => SimNode | undefined;
   readonly begin: (node: SimNode, world: World) => Heal;
 }
 

@@ -6,7 +6,8 @@ import { type Spec } from '../../../src/core/spec/spec';
 import { Random } from '../kernel/random';
 import { runSeed, type Outcome, type RunOptions } from '../run';
 import { type World } from '../world/world';
-import { LASTING_FAULTS, type LastingFault, type OpenFault } from './faults';
+import { type LastingFault, type OpenFault } from './faults';
+import { drawFaultMix, type FaultMix } from './partial-faults';
 import { Progress } from './progress';
 
 const FIVE = ['n1', 'n2', 'n3', 'n4', 'n5'];
@@ -30,7 +31,7 @@ const WRITE_PATIENCE_MS = 25_000;
 export async function runLastingSeed(
   seed: number,
   options: Pick<RunOptions, 'servers' | 'trace'>,
-  faults = LASTING_FAULTS,
+  { first, later: faults }: FaultMix = drawFaultMix(seed),
 ): Promise<Outcome> {
   const random = new Random(seed).fork('lasting');
   const steps: string[] = [];
@@ -43,8 +44,11 @@ export async function runLastingSeed(
     const priorities = random.pick(PRIORITIES);
     world.changeSpec((spec) => ({ ...spec, failover: { ...failover, mode, priorities } }));
     await world.scheduler.runFor(4_000);
-    for (let left = random.integer(2, 4); left > 0; left -= 1) {
-      const step = takeStep(world, random, open, faults);
+    for (let left = random.integer(2, 4) - (first === undefined ? 0 : 1); left > 0; left -= 1) {
+      const step =
+        first !== undefined && steps.length === 0
+          ? beginFault(world, random, open, first)
+          : takeStep(world, random, open, faults);
       world.trace('fault', () => step);
       steps.push(step);
       if (left > 1) await pause(world, random);
@@ -84,10 +88,21 @@ function takeStep(
     world.changeSpec((spec) => ({ ...spec, primary: name }));
     return `switchover to ${name}`;
   }
-  const node = random.chance(0.5) ? primary.node : random.pick(world.nodes);
+  return beginFault(world, random, open, faults);
+}
+
+function beginFault(
+  world: World,
+  random: Random,
+  open: OpenFault[],
+  faults: readonly LastingFault[],
+): string {
+  const primary = world.server(world.state!.primary!)!;
+  const drawn = random.chance(0.5) ? primary.node : random.pick(world.nodes);
   const fault = random.pick(
-    faults.filter((each) => !open.some((had) => had.node === node && had.fault === each)),
+    faults.filter((each) => !open.some((had) => had.node === drawn && had.fault === each)),
   );
+  const node = fault.findNode?.(world) ?? drawn;
   const heal = fault.begin(node, world);
   if (fault.isMomentary !== true) open.push({ node, fault, heal });
   return `${node.name}: ${fault.name}`;
