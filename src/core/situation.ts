@@ -125,12 +125,6 @@ export const findInitializingServer = ({
   servers.some(({ name }) => name === initialising) ? initialising : null;
 
 /**
- * A leader that has heard from no server makes way for another after this time, which suffices to
- * announce that a cluster is down. A longer wait that restarts with each leader may never end.
- */
-export const UNHEARD_LEADER_MAX_MS = 55_000;
-
-/**
  * Whether this operator has been the leader long enough for every healthy server to have reported
  * to it.
  */

@@ -79,6 +79,7 @@ export class LeaderElection {
   #wake = new AbortController();
   #deadline: NodeJS.Timeout | null = null;
   #lastError: string | null = null;
+  #wasNamed = false;
 
   constructor(ports: LeaderElectionPorts) {
     this.#ports = ports;
@@ -96,6 +97,11 @@ export class LeaderElection {
   isLeading(): boolean {
     if (this.#leadership === null) return false;
     return remainingLeadershipMs(this.#leadership, this.#nowMs(), this.#timing) > 0;
+  }
+
+  /** Whether the previous leader named this operator as its successor. */
+  wasNamed(): boolean {
+    return this.#wasNamed;
   }
 
   /**
@@ -317,6 +323,7 @@ export class LeaderElection {
     this.#observed = { record: written, firstSeenMs: this.#nowMs() };
     if (this.#stop.signal.aborted) return;
     this.#lastEpoch = next.epoch;
+    this.#wasNamed = record?.value.handedTo === self.node;
     this.#extendLeadership({ epoch: next.epoch, renewedAtMs: startedMs, leaseMs });
     log.info('This operator is now the leader', { leaderEpoch: next.epoch });
     onElected(next.epoch, haveLeasesExpired);

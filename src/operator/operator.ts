@@ -14,11 +14,12 @@ import {
   isLeadershipTransferDue,
   LEADERSHIP_TRANSFER_QUIET_PERIOD_MS,
   type LeadershipTransferAttempts,
+  topologyKey,
   trackTopologyStability,
   type TopologyStability,
 } from '../core/failover/placement';
 import { type HeartbeatResponse, type NotLeaderResponse, type Report } from '../core/protocol';
-import { UNHEARD_LEADER_MAX_MS } from '../core/situation';
+import { type ClusterView } from '../core/situation';
 import { type SpecRecord } from '../core/spec/spec';
 import { type GitSourceProblem, type ClusterStatus } from '../core/status';
 import { type SwarmLeadershipBalancer } from './swarm-leadership-balancer';
@@ -26,7 +27,15 @@ import { ClusterController, type ControllerPorts } from './cluster/controller';
 import { type ClusterStatuses } from '../core/notifications/ledger';
 import { listOverlayFaults } from '../core/overlay/faults';
 import { isCutOff, type OverlayView } from '../core/overlay/links';
-import { findNextOperator, findResignation, type Resignation } from '../core/overlay/resignation';
+import {
+  findNextOperator,
+  findOutage,
+  findResignation,
+  isCommitting,
+  turnDurationMs,
+  type Resignation,
+  type TurnsTaken,
+} from '../core/overlay/resignation';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 /** The interval for listing store records in the absence of Docker events. */
@@ -45,6 +54,7 @@ export interface OperatorPorts extends Omit<
     isLeading(): boolean;
     leftMs(): number;
     leaderAddress(): string | null;
+    wasNamed?(): boolean;
     recordEpoch?(epoch: number): void;
     handOver(node: string, isStillEligible: () => boolean): void;
     resign(resignation: Resignation): void;
@@ -84,8 +94,10 @@ export class Operator {
   #resignations: LeadershipTransferAttempts | null = null;
   #sourceWarnings: readonly GitSourceProblem[] = [];
   #overlay: OverlayView | null = null;
-  #effectiveAtMs = 0;
-  #electedCutOffAtMs: number | null = null;
+  #turn: TopologyStability | null = null;
+  #turnsTaken: TurnsTaken | null = null;
+  /** Whether this leader was named although it was cut off, so that resigning is unlikely to help. */
+  #isLastResort = false;
   #listTimer: NodeJS.Timeout | null = null;
 
   constructor(ports: OperatorPorts) {
@@ -100,19 +112,15 @@ export class Operator {
     this.#epoch = epoch;
     this.#haveLeasesExpired = haveLeasesExpired;
     this.#stablePeriod = null;
-    this.#effectiveAtMs = this.#ports.clock.monotonicMs();
-    const isElectedCutOff = this.#overlay !== null && isCutOff(this.#overlay);
-    this.#electedCutOffAtMs = isElectedCutOff ? this.#effectiveAtMs : null;
-    this.#handoverAttempts = updateLeadershipTransferAttempts(
-      this.#handoverAttempts,
-      this.#ports.clock.monotonicMs(),
-    );
+    this.#turn = null;
+    const { clock, leadership } = this.#ports;
+    const nowMs = clock.monotonicMs();
+    this.#isLastResort =
+      this.#overlay !== null && isCutOff(this.#overlay) && leadership.wasNamed?.() === true;
+    this.#handoverAttempts = updateLeadershipTransferAttempts(this.#handoverAttempts, nowMs);
     // An operator that has just resigned in vain must now lead for long enough to fail over.
-    if (
-      this.#resignations !== null &&
-      !isLeadershipTransferDue(this.#resignations, this.#effectiveAtMs)
-    ) {
-      this.#resignations = { ...this.#resignations, lastMs: this.#effectiveAtMs };
+    if (this.#isLastResort || !isLeadershipTransferDue(this.#resignations, nowMs)) {
+      this.#resignations = { count: this.#resignations?.count ?? 1, lastMs: nowMs };
     }
     this.#storedClusters = null;
     await this.#list();
@@ -127,37 +135,47 @@ export class Operator {
     this.#controllers.clear();
   }
 
-  /** Resigns if another operator is better connected. See `OverlayMonitorPorts.onView`. */
+  /** Resigns if another operator may be better connected. See `OverlayMonitorPorts.onView`. */
   noticeOverlay(view: OverlayView, isConfirmed: boolean): void {
     this.#overlay = view;
-    const controllers = [...this.#controllers.values()];
-    for (const controller of controllers) controller.setCutOff(isCutOff(view));
+    for (const controller of this.#controllers.values()) controller.setCutOff(isCutOff(view));
+    if (this.#isLeading()) this.#takeTurns(view);
     if (listOverlayFaults(view).length === 0) {
       this.#resignations = updateLeadershipTransferAttempts(this.#resignations, view.nowMs);
       return;
     }
     if (!isConfirmed || !this.#isLeading() || this.#storedClusters === null) return;
+    if (this.#isLastResort && this.#turn !== null) return;
     // The successor depends on where the primaries run, which a new leader must learn first.
-    if (controllers.length > 0 && this.#nodes().length === 0) return;
-    const ids = controllers.flatMap((each) => (each.prefersPrimaryNode ? each.primaryNode : []));
+    if (this.#controllers.size > 0 && this.#nodes().length === 0) return;
+    const ids = this.#views().map((each) => each?.primary?.nodeId);
     const hosts = this.#nodes().flatMap(({ id, hostname }) => (ids.includes(id) ? [hostname] : []));
-    const hearsNoCluster =
-      controllers.length > 0 && controllers.every(({ isOutOfTouch }) => isOutOfTouch);
-    const resignation = findResignation(view, {
-      primaryNodes: hosts,
-      hearsNoCluster,
-      isOutnumbered: controllers.length > 0 && controllers.every((each) => each.isInSmallerPart),
-      electedCutOffAtMs: this.#electedCutOffAtMs,
-    });
-    // A leader that serves no cluster has no reason to back off.
-    if (
-      resignation === null ||
-      !(hearsNoCluster || isLeadershipTransferDue(this.#resignations, view.nowMs))
-    ) {
-      return;
-    }
+    const resignation = findResignation(view, hosts);
+    if (resignation === null || !isLeadershipTransferDue(this.#resignations, view.nowMs)) return;
     this.#resignations = { count: (this.#resignations?.count ?? 0) + 1, lastMs: view.nowMs };
     this.#ports.leadership.resign(resignation);
+  }
+
+  /** Makes way for the next operator while no cluster commits and running servers are unheard. */
+  #takeTurns(overlay: OverlayView): void {
+    const controllers = [...this.#controllers.values()];
+    const isServing =
+      this.#storedClusters?.size === 0 ||
+      controllers.some(({ view }) => view !== null && isCommitting(view));
+    if (isServing) this.#turnsTaken = null;
+    const outage = isServing ? null : findOutage(controllers.length === 0 ? [null] : this.#views());
+    this.#turn = trackTopologyStability(this.#turn, outage?.terms ?? null, overlay.nowMs);
+    const successor = findNextOperator(overlay);
+    if (outage === null || this.#turn === null || successor === undefined) return;
+    const { symptoms } = outage;
+    const count = this.#turnsTaken?.symptoms === symptoms ? this.#turnsTaken.count : 0;
+    if (overlay.nowMs - this.#turn.sinceMs < turnDurationMs(outage, count)) return;
+    this.#turn = { ...this.#turn, sinceMs: overlay.nowMs };
+    this.#turnsTaken = { symptoms, count: count + 1 };
+    this.#ports.leadership.resign({
+      successor,
+      because: 'No cluster commits, and this operator does not hear from every running server.',
+    });
   }
 
   /** Handles a Docker event. */
@@ -337,23 +355,6 @@ export class Operator {
     if (this.#epoch === null) return;
     this.#listTimer = setTimeout(() => void this.#list(), LIST_EVERY_MS);
     this.#considerHandover();
-    this.#resignIfIneffective();
-  }
-
-  /** Whatever keeps this operator from managing any cluster may not affect the next one. */
-  #resignIfIneffective(): void {
-    const isIneffective =
-      this.#storedClusters?.size !== 0 &&
-      [...this.#controllers.values()].every(({ isUnheard }) => isUnheard);
-    const successor = this.#overlay === null ? undefined : findNextOperator(this.#overlay);
-    const isDue = this.#ports.clock.monotonicMs() - this.#effectiveAtMs > UNHEARD_LEADER_MAX_MS;
-    if (!isIneffective) this.#effectiveAtMs = this.#ports.clock.monotonicMs();
-    else if (isDue && successor !== undefined) {
-      this.#ports.leadership.resign({
-        successor,
-        because: 'This operator has not heard from any server.',
-      });
-    }
   }
 
   /**
@@ -367,8 +368,7 @@ export class Operator {
     const nowMs = clock.monotonicMs();
     const now = trackTopologyStability(this.#stablePeriod, this.#topology(), nowMs);
     this.#stablePeriod = now;
-    const controllers = [...this.#controllers.values()];
-    const primaryNodes = controllers.flatMap(({ primaryNode }) => primaryNode ?? []);
+    const primaryNodes = this.#views().flatMap((view) => view?.primary?.nodeId ?? []);
     const failures = this.#handoverAttempts?.count ?? 0;
     const faults = this.#overlay === null ? [] : listOverlayFaults(this.#overlay);
     const connected = this.#nodes().filter(
@@ -390,10 +390,14 @@ export class Operator {
   }
 
   #topology(): string | null {
-    const topologies = [...this.#controllers.values()].map(({ topologyKey }) => topologyKey);
+    const topologies = this.#views().map((view) => (view === null ? null : topologyKey(view)));
     if (topologies.includes(null)) return null;
     const nodes = this.#nodes().map(({ hostname, state }) => `${hostname} ${state}`);
     return [...topologies, ...nodes.toSorted()].join('; ');
+  }
+
+  #views(): readonly (ClusterView | null)[] {
+    return [...this.#controllers.values()].map(({ view }) => view);
   }
 
   #nodes(): readonly ObservedNode[] {

@@ -3,6 +3,8 @@
  * n2. All invariants are checked throughout, and the cluster must converge afterward.
  */
 import { expect } from 'chai';
+import { EMPTY_LEDGER, queueChanges } from '../../src/core/notifications/ledger';
+import { runbookOf } from '../../src/core/notifications/types';
 import { listOverlayWarnings } from '../../src/core/overlay/faults';
 import * as resignationModule from '../../src/core/overlay/resignation';
 import { FULL_SIZE_TRAFFIC, OVERLAY_TRAFFIC, type Cut } from './kernel/network';
@@ -13,6 +15,7 @@ import { play, writersAfter } from './script';
 import { type World } from './world/world';
 
 const THREE = { managers: ['n1', 'n2', 'n3'] };
+const ON_WORKERS = { nodes: FIVE_NODES, managers: ['n3', 'n4', 'n5'] };
 const OUTAGE_MS = 45_000;
 
 const leaderOf = ({ nodes }: World) =>
@@ -129,11 +132,60 @@ describe('simulation of overlay network faults', function () {
     });
   }
 
-  it('promotes no standby while a leader that is cut off fails to resign', async () => {
+  for (const [lost, unreachable, writer] of [
+    ['n2', ['n1'], 'pg1'],
+    ['n1', ['n1', 'n2'], 'pg2'],
+  ] as const) {
+    it(`resumes writes if ${lost} fails and the leader cannot reach ${unreachable.join(' and ')}`, async () => {
+      const violation = await play(async (world) => {
+        await moveLeadership(world, 'n3');
+        const cuts = unreachable.flatMap((node) => bothWays(OVERLAY_TRAFFIC, 'n3', node));
+        const heals = cuts.map((cut) => world.network.cut(cut));
+        world.node(lost).crash();
+        expect(await writersAfter(world, 30_000)).to.deep.equal([writer]);
+        expect(leaderOf(world)?.name).to.equal('n4');
+        for (const heal of heals) heal();
+        world.node(lost).boot();
+      }, ON_WORKERS);
+      expect(violation).to.equal(null);
+    });
+  }
+
+  it('takes ever longer turns, and announces the outage, if no operator hears a server', async () => {
+    const violation = await play(async (world) => {
+      const cuts = ['n1', 'n2'].flatMap((node) => bothWays(OVERLAY_TRAFFIC, node, null));
+      const heals = cuts.map((cut) => world.network.cut(cut));
+      const epoch = world.state!.leaderEpoch;
+      let ledger = EMPTY_LEDGER;
+      const notify = (): void => {
+        const statuses = leaderOf(world)?.operator?.operator.statuses();
+        const now = new Date(world.scheduler.nowMs).toISOString();
+        if (statuses != null) ledger = queueChanges(ledger, statuses, now);
+      };
+      for (let second = 0; second < 55; second += 1) {
+        world.nodes.find(isLeader)?.operator?.process.after(0, notify);
+        await world.scheduler.runFor(1_000);
+      }
+      const [first] = ledger.queue.map(({ notification }) => notification);
+      expect(first).to.include({ kind: 'problem', runbook: runbookOf('Ready') });
+      expect(world.state!.leaderEpoch - epoch, 'a round of short turns').to.equal(3);
+      await world.scheduler.runFor(200_000);
+      expect(world.state!.leaderEpoch - epoch, 'a round of long turns').to.equal(6);
+      for (const heal of heals) heal();
+    }, ON_WORKERS);
+    expect(violation).to.equal(null);
+  });
+
+  it('promotes no standby before a leader that is cut off has had time to resign', async () => {
     const restore = replaced(resignationModule, { findResignation: () => null });
-    const cuts = bothWays(OVERLAY_TRAFFIC, 'n2', null);
-    const { writers, leader } = await outcomeOf('n2', cuts).finally(restore);
-    expect({ writers, leader }).to.deep.equal({ writers: [], leader: 'n2' });
+    const violation = await play(async (world) => {
+      await moveLeadership(world, 'n2');
+      const heals = bothWays(OVERLAY_TRAFFIC, 'n2', null).map((cut) => world.network.cut(cut));
+      await world.scheduler.runFor(8_500);
+      expect(world.state).to.include({ primary: 'pg1', change: null });
+      for (const heal of heals) heal();
+    }, THREE).finally(restore);
+    expect(violation).to.equal(null);
   });
 
   it("keeps its leader when the primary's node fails", async () => {

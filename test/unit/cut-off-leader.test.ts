@@ -2,8 +2,8 @@
 import { expect } from 'chai';
 import { buildClusterView } from '../../src/core/build-view';
 import { describeForcedPromotion } from '../../src/core/failover/forced-promotion';
-import { isOutOfTouch } from '../../src/core/overlay/resignation';
-import { type ClusterView } from '../../src/core/situation';
+import { findOutage, turnDurationMs } from '../../src/core/overlay/resignation';
+import { type ClusterView, type ServerView } from '../../src/core/situation';
 import { running, stoppedReport, withReport } from '../support/world';
 
 const LSN = '0/3000000';
@@ -24,24 +24,15 @@ function viewOf(options: { isCutOff: boolean; hearsStandby: boolean }): ClusterV
     acceptedAtMs: null,
     ...(options.isCutOff ? { isCutOff: true as const } : {}),
   };
+  const task = { state: 'running' } as ServerView['task'];
   const servers = view.servers.map((each) =>
-    each === view.primary || options.hearsStandby ? each : { ...each, report: null },
+    each === view.primary || options.hearsStandby ? each : { ...each, report: null, task },
   );
   const spec = { ...view.spec, failover: { ...view.spec.failover, mode: 'automatic' as const } };
   return { ...view, spec, servers, situation: { ...situation, observation } };
 }
 
 describe('a leader whose primary cannot start and has no peers', () => {
-  it('is out of touch unless it hears a standby', () => {
-    expect(isOutOfTouch(viewOf({ isCutOff: true, hearsStandby: false }))).to.equal(true);
-    expect(isOutOfTouch(viewOf({ isCutOff: true, hearsStandby: true }))).to.equal(false);
-  });
-
-  it('stays in office if the cluster has no other server', () => {
-    const view = viewOf({ isCutOff: true, hearsStandby: false });
-    expect(isOutOfTouch({ ...view, servers: [view.primary!] })).to.equal(false);
-  });
-
   it('advises a restore only if it could hear a running standby', () => {
     const advise = (isCutOff: boolean): string => {
       const view = viewOf({ isCutOff, hearsStandby: false });
@@ -50,5 +41,23 @@ describe('a leader whose primary cannot start and has no peers', () => {
     };
     expect(advise(false)).to.include('into a new cluster');
     expect(advise(true)).to.match(/pgswarm promote \w+ SERVER --accept-data-loss$/);
+  });
+});
+
+describe('an outage in which the operators take turns', () => {
+  const unheard = viewOf({ isCutOff: false, hearsStandby: false });
+
+  it('needs a running server that the leader does not hear', () => {
+    const stopped = unheard.servers.map((each) => ({ ...each, task: null }));
+    expect(findOutage([unheard])).not.to.equal(null);
+    expect(findOutage([viewOf({ isCutOff: true, hearsStandby: true })])).to.equal(null);
+    expect(findOutage([{ ...unheard, servers: stopped }])).to.equal(null);
+  });
+
+  it('leaves time for a delayed failover in every turn', () => {
+    const failover = { ...unheard.spec.failover, ttlMs: 5_000, delayMs: 30_000 };
+    const outage = findOutage([{ ...unheard, spec: { ...unheard.spec, failover } }])!;
+    const seconds = [0, 1, 2, 20].map((count) => turnDurationMs(outage, count) / 1000);
+    expect(seconds).to.deep.equal([45, 95, 155, 3_635]);
   });
 });

@@ -3,6 +3,7 @@ import { expect } from 'chai';
 import { createLogger } from 'winston';
 import { specRecordName, stateRecordName } from '../../src/core/names';
 import { type StoredRecord } from '../../src/core/ports';
+import { createLink } from '../../src/core/overlay/links';
 import { Operator } from '../../src/operator/operator';
 import { eventually } from '../support/eventually';
 import { MemoryStore } from '../support/memory-store';
@@ -21,6 +22,7 @@ describe('an operator with multiple clusters', () => {
   let looks: string[];
   /** The result that the fake Swarm returns for each step. */
   let applied: Promise<void>;
+  let successors: (string | null)[];
 
   async function declare(clusters: readonly string[]): Promise<void> {
     pairs = pairsNamed(clusters);
@@ -32,6 +34,7 @@ describe('an operator with multiple clusters', () => {
 
   beforeEach(() => {
     [store, looks, applied] = [new MemoryStore(), [], Promise.resolve()];
+    successors = [];
     operator = new Operator({
       store,
       swarm: {
@@ -54,7 +57,7 @@ describe('an operator with multiple clusters', () => {
         leftMs: () => 6_000,
         leaderAddress: () => null,
         handOver: () => undefined,
-        resign: () => undefined,
+        resign: ({ successor }) => successors.push(successor),
       },
     });
   });
@@ -79,6 +82,22 @@ describe('an operator with multiple clusters', () => {
     expect(operator.getStatus('orders').status?.phase).to.equal('Unavailable');
     expect(operator.statuses()).to.deep.equal(new Map([['orders', null]]));
   });
+
+  for (const [heard, expected] of [
+    [[], ['n1']],
+    [['audit'], []],
+  ] as const) {
+    it(`${expected.length === 0 ? 'stays' : 'makes way'} if it hears ${heard.length} of its clusters`, async () => {
+      await declare(NAMED);
+      await operator.startLeading(1, true);
+      await atRest();
+      for (const report of heard.flatMap((name) => pairOf(name).reports)) operator.report(report);
+      const self = { node: 'n3', address: '10.0.0.3' };
+      const links = [createLink({ node: 'n1', address: '10.0.0.1' })];
+      for (const nowMs of [0, 30_000]) operator.noticeOverlay({ self, links, nowMs }, true);
+      expect(successors).to.deep.equal(expected);
+    });
+  }
 
   const CASES: readonly (readonly [string, { type: string; name: string }, readonly string[]])[] = [
     ['its service', { type: 'service', name: 'pgswarm-orders-pg1' }, ['orders']],

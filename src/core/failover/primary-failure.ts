@@ -25,7 +25,8 @@ import { hasEndedSelfRenewal, isSelfRenewalPossible } from './self-renewal';
  * that there is a failover candidate.
  */
 const UNUSABLE_MAX_MS = 10_000;
-export const CUT_OFF_PATIENCE_MS = 50_000;
+/** Shorter than a leader's first turn in an outage (see `turnDurationMs`). */
+const CUT_OFF_PATIENCE_MS = 10_000;
 /** A conservative crash recovery rate. Measured rates were 60 MB/s and higher. */
 const RECOVERY_BYTES_PER_MS = 50 * 1024;
 /**

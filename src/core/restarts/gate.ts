@@ -9,7 +9,7 @@ import {
   mayBeWorking,
 } from '../servers/following';
 import { isIdleOnSharedStorage, usesSharedStorage } from '../shared-storage/shared-storage';
-import { UNHEARD_LEADER_MAX_MS, type ClusterView, type ServerView } from '../situation';
+import { type ClusterView, type ServerView } from '../situation';
 import {
   findServiceDrifts,
   hasServiceDrifted,
@@ -34,8 +34,8 @@ import { getContractHandshake } from '../failover/contract';
 
 /** A running container that has not reported for less than this time may only be overloaded. */
 const BRIEF_SILENCE_MS = 60_000;
-/** The same for a server that this leader has never heard from. The leader must still have time to act. */
-const INITIAL_SILENCE_MS = UNHEARD_LEADER_MAX_MS - 5_000;
+/** The same for a server that this leader has never heard from. It is shorter than a leader's second turn. */
+const INITIAL_SILENCE_MS = 50_000;
 
 /** Returns why an automatic restart of a working server must be postponed, or null. */
 export const findUpdateBlocker = (view: ClusterView, server: string): string | null =>

@@ -2,7 +2,6 @@
  * Runs the control loop for one cluster on the operator leader. All state that the next leader
  * needs is kept in the store.
  */
-import { isInSmallerPart, isOutOfTouch, prefersPrimaryNode } from '../../core/overlay/resignation';
 import { type LoginRotation } from '../../core/postgres/types';
 import { isPasswordUnverified } from '../../core/recovery/passwords';
 import { createActor, type Actor } from 'xstate';
@@ -21,7 +20,6 @@ import { type ClusterObservation } from '../../core/observation';
 import { buildClientDetails, buildClusterDetail, type ClusterDetail } from '../../core/overview';
 import { type Clock, type Store, type StoredRecord, type Swarm } from '../../core/ports';
 import { type HeartbeatResponse, type Report } from '../../core/protocol';
-import { topologyKey } from '../../core/failover/placement';
 import {
   hasReportGracePeriodElapsed,
   type ClusterSnapshot,
@@ -230,40 +228,9 @@ export class ClusterController implements ClusterReconcileLoop {
     return this.#records.state?.uid ?? null;
   }
 
-  get topologyKey(): string | null {
-    const view = this.#memory.view();
-    return view === null ? null : topologyKey(view);
-  }
-
-  /** ID of the primary's node, or null if there is no primary. */
-  get primaryNode(): string | null {
-    return this.#memory.view()?.primary?.nodeId ?? null;
-  }
-
-  /** Whether this leader has never heard from a server, although the cluster has data. */
-  get isUnheard(): boolean {
-    const view = this.#memory.view();
-    return (
-      view === null ||
-      (view.state.primary !== null &&
-        view.situation.record.deletion === null &&
-        view.servers.every(({ lastReport }) => lastReport === null))
-    );
-  }
-
-  get prefersPrimaryNode(): boolean {
-    const view = this.#memory.view();
-    return view !== null && prefersPrimaryNode(view);
-  }
-
-  get isOutOfTouch(): boolean {
-    const view = this.#memory.view();
-    return view !== null && isOutOfTouch(view);
-  }
-
-  get isInSmallerPart(): boolean {
-    const view = this.#memory.view();
-    return view !== null && isInSmallerPart(view);
+  /** Null until the cluster has a state record. */
+  get view(): ClusterView | null {
+    return this.#memory.view();
   }
 
   /** Whether the owner role's password differs from the password that pgswarm generated. */
