@@ -170,7 +170,7 @@ export const switchoverRules: readonly Rule[] = [
     id: 'switchover-give-up',
     section: 'switchover',
     about:
-      'Aborts the switchover if the target becomes ineligible or keeps lagging, or if the CHECKPOINT stops making progress. The primary has not been stopped at this point.',
+      'Aborts the switchover if the primary crashes, if the target becomes ineligible or keeps lagging, or if the CHECKPOINT stops making progress. The primary has not been told to stop at this point.',
     when: (view) => {
       const found = findRoleChangeInPhase(view, 'checkpointing');
       if (found === null) return null;
@@ -258,11 +258,12 @@ function measureAbortedSwitchoverDowntime({
 /**
  * Returns the reason to abort the switchover before the primary is stopped, or null to continue.
  * Problems cause an abort only after a timeout, because many are transient and the primary still
- * accepts writes during this phase.
+ * accepts writes during this phase. If it has crashed, waiting would only delay the failover.
  */
 function obstacleBeforeStop(found: ActiveRoleChange, view: ClusterView): string | null {
   const { change, from, to, stalledMs } = found;
   const { timeoutMs } = view.spec.switchover;
+  if (hasCrashed(from)) return `PostgreSQL on ${change.from} exited unexpectedly`;
   const isCheckpointed = from?.report?.checkpointedFor === change.id;
   if (stalledMs > CHECKPOINT_TIMEOUT_MS) {
     return isCheckpointed
@@ -277,6 +278,12 @@ function obstacleBeforeStop(found: ActiveRoleChange, view: ClusterView): string 
   return blocker === null || (blocker.reason === 'TargetLagging' && mayCatchUp)
     ? null
     : blocker.because;
+}
+
+function hasCrashed(server: ServerView | null): boolean {
+  const postgres = server?.report?.postgres;
+  if (postgres?.state === 'unknown') return postgres.hasExited === true;
+  return postgres?.state === 'stopped' || postgres?.state === 'starting';
 }
 
 const mayWaitForTarget = (found: ActiveRoleChange, view: ClusterView): boolean =>

@@ -159,7 +159,8 @@ export class SimLocalPostgres implements PostgresPort {
     signal.throwIfAborted();
     this.#throwIfFencedSince(fences);
     if (this.#ended !== null) return;
-    const reason = this.#model.isAstray ? 'TimelineDiverged' : 'StartFailed';
+    const { startFailure = 'StartFailed' } = this.#model.temper;
+    const reason = this.#model.isAstray ? 'TimelineDiverged' : startFailure;
     throw new OperatingError('transient', reason, 'PostgreSQL exited');
   }
 

@@ -58,6 +58,8 @@ export interface ServerBehavior {
   flushMs: number;
   /** Writes fail, which also prevents startup. */
   isDiskFull: boolean;
+  /** The reason that a failed start reports, if the log shows its cause. */
+  startFailure?: 'DataVolumeFull';
   /** The maximum time that a restarted standby spends replaying local WAL before it streams. */
   readingMs: number;
 }
