@@ -227,7 +227,10 @@ const addInstallOptions = (install: Command): Command =>
       '--allow-superuser <PATTERNS>',
       'clusters whose files from Git or the watched directory may give clients superuser access; default: none',
     )
-    .option('--move-swarm-lead', 'move Swarm leadership away from nodes that run a primary')
+    .option(
+      '--move-swarm-lead',
+      'move Swarm leadership away from nodes that run a primary or its only standby',
+    )
     .option('--no-move-swarm-lead', 'do not move Swarm leadership (default)')
     .option(
       '--metrics-port <PORT>',

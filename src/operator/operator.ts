@@ -13,6 +13,8 @@ import {
   findPreferredLeaderNode,
   isLeadershipTransferDue,
   LEADERSHIP_TRANSFER_QUIET_PERIOD_MS,
+  listCriticalNodes,
+  listNodesToAvoid,
   type LeadershipTransferAttempts,
   topologyKey,
   trackTopologyStability,
@@ -368,18 +370,18 @@ export class Operator {
     const nowMs = clock.monotonicMs();
     const now = trackTopologyStability(this.#stablePeriod, this.#topology(), nowMs);
     this.#stablePeriod = now;
-    const primaryNodes = this.#views().flatMap((view) => view?.primary?.nodeId ?? []);
+    const critical = listCriticalNodes(this.#views().filter((view) => view !== null));
     const failures = this.#handoverAttempts?.count ?? 0;
     const faults = this.#overlay === null ? [] : listOverlayFaults(this.#overlay);
     const connected = this.#nodes().filter(
       ({ hostname }) =>
         hostname === node || faults.every(({ from, to }) => from !== hostname && to !== hostname),
     );
-    const better = findPreferredLeaderNode(node, connected, primaryNodes, failures);
+    const better = findPreferredLeaderNode(node, connected, critical, failures);
     const isQuiet = now !== null && nowMs - now.sinceMs >= LEADERSHIP_TRANSFER_QUIET_PERIOD_MS;
     void this.#ports.swarmLead?.transferIfNeeded(
       this.#nodes(),
-      new Set(primaryNodes),
+      listNodesToAvoid(this.#nodes(), critical),
       isQuiet && better === null,
     );
     if (!isQuiet || better === null || !isLeadershipTransferDue(this.#handoverAttempts, nowMs)) {

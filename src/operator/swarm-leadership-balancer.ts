@@ -1,6 +1,6 @@
 /**
- * Transfers Swarm leadership away from nodes that run a primary, if the user has enabled this
- * feature.
+ * Transfers Swarm leadership away from nodes that run a primary or its only standby, if the user has
+ * enabled this feature.
  */
 import { type Log } from '../adapters/log';
 import { errorMessage } from '../core/errors';
@@ -77,7 +77,10 @@ export class SwarmLeadershipBalancer {
     try {
       if (move?.kind === 'finish') await this.#ports.finish(move.node.id);
       else if ((await this.#checkOtherServices(nodes, lead, move !== null)) && move !== null) {
-        log.info('Transferring Swarm leadership away from a node that hosts a primary', { node });
+        log.info(
+          'Transferring Swarm leadership away from a node that hosts a primary or its only standby',
+          { node },
+        );
         await this.#ports.move(move.node.id);
       } else return;
       log.info('Promoted the node back to Swarm manager', { node });

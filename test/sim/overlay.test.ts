@@ -188,6 +188,15 @@ describe('simulation of overlay network faults', function () {
     expect(violation).to.equal(null);
   });
 
+  it("moves the leadership off the only standby's node", async () => {
+    const violation = await play(async (world) => {
+      await moveLeadership(world, 'n2');
+      await world.scheduler.runFor(50_000);
+      expect(leaderOf(world)?.name).to.equal('n3');
+    }, THREE);
+    expect(violation).to.equal(null);
+  });
+
   it("keeps its leader when the primary's node fails", async () => {
     const violation = await play(async (world) => {
       await world.scheduler.runFor(60_000);

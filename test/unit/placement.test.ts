@@ -4,6 +4,7 @@ import {
   updateLeadershipTransferAttempts,
   findPreferredLeaderNode,
   isLeadershipTransferDue,
+  listNodesToAvoid,
   topologyKey,
   trackTopologyStability,
 } from '../../src/core/failover/placement';
@@ -20,9 +21,18 @@ const rows: readonly {
   readonly own?: string;
   readonly nodes?: readonly ObservedNode[];
   readonly primaries: readonly string[];
+  readonly onlyStandbys?: readonly string[];
   readonly better: string | null;
 }[] = [
   { name: 'its node runs a primary', primaries: ['id-n1'], better: 'n2' },
+  { name: 'n2 runs the only standby', primaries: ['id-n1'], onlyStandbys: ['id-n2'], better: 'n3' },
+  { name: 'it runs the only standby', primaries: ['id-n2'], onlyStandbys: ['id-n1'], better: 'n3' },
+  {
+    name: 'it runs only standbys, and the other nodes run primaries',
+    primaries: ['id-n2', 'id-n3'],
+    onlyStandbys: ['id-n1', 'id-n1'],
+    better: null,
+  },
   { name: 'two nodes run primaries', primaries: ['id-n1', 'id-n2'], better: 'n3' },
   { name: 'its node runs no primary', primaries: ['id-n2'], better: null },
   { name: 'all nodes run primaries', primaries: ['id-n1', 'id-n2', 'id-n3'], better: null },
@@ -65,11 +75,27 @@ const rows: readonly {
 ];
 
 describe('the operator leader', () => {
-  for (const { name, own = 'n1', nodes: seen = nodes, primaries, better } of rows) {
+  for (const {
+    name,
+    own = 'n1',
+    nodes: seen = nodes,
+    primaries,
+    onlyStandbys = [],
+    better,
+  } of rows) {
     it(`${better === null ? 'stays' : `moves to ${better}`} when ${name}`, () => {
-      expect(findPreferredLeaderNode(own, seen, primaries)).to.equal(better);
+      expect(findPreferredLeaderNode(own, seen, { primaries, onlyStandbys })).to.equal(better);
     });
   }
+});
+
+describe("Swarm's leader", () => {
+  it('avoids the only standby if a third manager is free', () => {
+    const critical = { primaries: ['id-n1'], onlyStandbys: ['id-n2'] };
+    expect([...listNodesToAvoid(nodes, critical)]).to.deep.equal(['id-n1', 'id-n2']);
+    const few = without('n3', { isManager: false });
+    expect([...listNodesToAvoid(few, critical)]).to.deep.equal(['id-n1']);
+  });
 });
 
 describe('a leadership transfer', () => {
@@ -82,7 +108,7 @@ describe('a leadership transfer', () => {
       isLeadershipTransferDue(failed, 240_000),
     ]).to.deep.equal([false, true]);
     const targets = [0, 1, 2].map((count) =>
-      findPreferredLeaderNode('n1', nodes, ['id-n1'], count),
+      findPreferredLeaderNode('n1', nodes, { primaries: ['id-n1'], onlyStandbys: [] }, count),
     );
     expect(targets).to.deep.equal(['n2', 'n3', 'n2']);
   });

@@ -1,6 +1,7 @@
 /**
  * Keeps the operator leader off nodes that host a primary. If the leader and a primary failed
- * together, the failover could not begin until another operator had taken over as leader.
+ * together, the failover could not begin until another operator had taken over as leader. A
+ * primary's only standby is avoided too, because neither could then extend the primary's lease.
  */
 import { type ObservedNode } from '../observation';
 import { isReplicatingAsConfigured } from '../servers/following';
@@ -81,26 +82,51 @@ export function trackTopologyStability(
   return before?.topology === topology ? before : { topology, sinceMs: nowMs };
 }
 
+/** The node ID of each primary, and of each standby that is its primary's only peer. */
+export interface CriticalNodes {
+  readonly primaries: readonly string[];
+  readonly onlyStandbys: readonly string[];
+}
+
+export const listCriticalNodes = (views: readonly ClusterView[]): CriticalNodes => ({
+  primaries: views.flatMap(({ primary }) => primary?.nodeId ?? []),
+  onlyStandbys: views.flatMap(({ state, servers }) => {
+    const [only, ...others] = state.contract?.peers ?? [];
+    return others.length > 0 ? [] : (servers.find(({ name }) => name === only)?.nodeId ?? []);
+  }),
+});
+
+/** The nodes that Swarm's own leader should leave. Standbys count only if some manager is free of both. */
+export function listNodesToAvoid(
+  nodes: readonly ObservedNode[],
+  { primaries, onlyStandbys }: CriticalNodes,
+): ReadonlySet<string> {
+  const both = new Set([...primaries, ...onlyStandbys]);
+  return nodes.some(({ id, isManager }) => isManager && !both.has(id)) ? both : new Set(primaries);
+}
+
 /**
  * Returns the host name of the manager whose operator should become the leader, or null if no
- * available manager hosts fewer primaries than the current one. `primaryNodes` contains the node ID
- * of each primary. After a failed attempt, the next best manager is chosen.
+ * available manager is better than the current one. Fewer primaries count first, and then fewer only
+ * standbys. After a failed attempt, the next best manager is chosen.
  */
 export function findPreferredLeaderNode(
   ownHostname: string,
   nodes: readonly ObservedNode[],
-  primaryNodes: readonly string[],
+  { primaries, onlyStandbys }: CriticalNodes,
   failedAttempts = 0,
 ): string | null {
   const own = resolveNode({ hostname: ownHostname }, nodes);
   const here = nodes.find(({ id }) => 'nodeId' in own && id === own.nodeId);
   // If two working nodes share the host name, the operator cannot tell which one it runs on.
   if (here === undefined) return null;
-  const primariesOn = ({ id }: ObservedNode): number =>
-    primaryNodes.filter((each) => each === id).length;
+  const excess = (ids: readonly string[], a: ObservedNode, b: ObservedNode): number =>
+    ids.filter((id) => id === a.id).length - ids.filter((id) => id === b.id).length;
+  const compare = (a: ObservedNode, b: ObservedNode): number =>
+    excess(primaries, a, b) || excess(onlyStandbys, a, b);
   const better = nodes
     .filter((node) => node.isManager && node.state === 'ready' && node.availability === 'active')
-    .filter((node) => primariesOn(node) < primariesOn(here))
-    .toSorted((a, b) => primariesOn(a) - primariesOn(b) || a.hostname.localeCompare(b.hostname));
+    .filter((node) => compare(node, here) < 0)
+    .toSorted((a, b) => compare(a, b) || a.hostname.localeCompare(b.hostname));
   return better.length === 0 ? null : (better[failedAttempts % better.length]?.hostname ?? null);
 }
