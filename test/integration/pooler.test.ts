@@ -34,8 +34,13 @@ describe('a pooling endpoint', () => {
     return pooler;
   }
 
-  async function connect({ port }: TestPooler, database: string, user = 'web'): Promise<Client> {
-    const client = new Client({ host: '127.0.0.1', port, database, user, password: 'secret' });
+  async function connect(
+    { port }: TestPooler,
+    database: string,
+    user = 'web',
+    password = 'secret',
+  ): Promise<Client> {
+    const client = new Client({ host: '127.0.0.1', port, database, user, password });
     // The tests close connections that are still waiting. Their queries report the error.
     client.on('error', () => undefined);
     clients.push(client);
@@ -213,6 +218,26 @@ describe('a pooling endpoint', () => {
     expect(await login('two', 'unknown')).not.to.equal('admitted');
     await eventually(async () => expect(await pooler.send()).not.to.have.property('problem'));
   });
+
+  for (const pooling of ['session', 'transaction'] as const) {
+    for (const change of ["valid until '2020-01-01'", 'password null']) {
+      it(`refuses every password after ${change}, with ${pooling} pooling`, async () => {
+        const user = 'former';
+        postgres!.server.sql(`drop role if exists ${user}; create user ${user} password 'secret'`);
+        // With a limit, the role is also listed in PgBouncer's configuration.
+        const pooler = await start({ pooling, roleLimits: { [user]: 4 } });
+        // A client that gets this idle server connection is not authenticated by PostgreSQL.
+        const application = await connect(pooler, 'one', user);
+        await application.query('select');
+        await application.end();
+        postgres!.server.sql(`alter role ${user} ${change}`);
+        for (const password of ['md5', 'secret']) {
+          const login = await connect(pooler, 'one', user, password).then(() => 'admitted', String);
+          expect(login, password).to.include('SASL authentication failed');
+        }
+      });
+    }
+  }
 
   it('admits exactly maxClients, so that the status shows when the limit is reached', async () => {
     const pooler = await start({ clientsMax: 3 });

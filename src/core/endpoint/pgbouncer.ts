@@ -53,9 +53,13 @@ export const isVersionAtLeast = (
  * The query that looks up a client's password. It runs at each login, so new roles and changed
  * passwords take effect immediately. Names are schema-qualified because a client can set the search
  * path. pgswarm's internal roles may not log in as clients.
+ *
+ * A missing or expired password yields a random one, because PgBouncer before 1.26.2 replaces NULL
+ * with the text `md5` and accepts that as the password (CVE-2026-145678).
  */
 const PASSWORD_QUERY =
-  'SELECT rolname, CASE WHEN rolvaliduntil OPERATOR(pg_catalog.<) pg_catalog.now() THEN NULL ELSE rolpassword END ' +
+  'SELECT rolname, COALESCE(CASE WHEN rolvaliduntil OPERATOR(pg_catalog.<) pg_catalog.now() THEN NULL ' +
+  'ELSE rolpassword END, pg_catalog.gen_random_uuid()::pg_catalog.text) ' +
   'FROM pg_catalog.pg_authid WHERE rolname OPERATOR(pg_catalog.=) $1 AND rolcanlogin ' +
   "AND NOT pg_catalog.starts_with(rolname, 'pgswarm_')";
 /**
