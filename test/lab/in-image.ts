@@ -26,6 +26,9 @@ export async function runInImage(
   const network = process.env['PGSWARM_RUN_NETWORK'] ?? 'host';
   // Docker disables IPv6 on that loopback.
   const enablesIpv6 = network === 'none' && existsSync('/proc/sys/net/ipv6');
+  // The image's /root has mode 0700, which would hide a clone below it from the postgres user.
+  const isBelowHome = [...folders].some((folder) => folder.startsWith('/root/'));
+  const prefix = isBelowHome ? ['sh', '-c', 'chmod 711 /root && exec "$@"', 'sh'] : [];
   return await showDocker(daemon, [
     ...['run', '--rm', '--interactive', ...terminal, '--network', network, '--user', '0'],
     ...(enablesIpv6 ? ['--sysctl', 'net.ipv6.conf.all.disable_ipv6=0'] : []),
@@ -37,6 +40,6 @@ export async function runInImage(
     ...['--tmpfs', '/tmp:exec,mode=1777'],
     ...told.flatMap(([name, value]) => ['--env', `${name}=${value}`]),
     ...['--env', 'HOME=/root', '--workdir', repository, '--entrypoint', 'tini'],
-    ...[image, '-g', '--', ...command],
+    ...[image, '-g', '--', ...prefix, ...command],
   ]);
 }
