@@ -33,7 +33,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # The upgrade tests build earlier releases from the history.
+          # The upgrade test builds the previous release from the history.
           fetch-depth: 0
       - uses: actions/setup-node@v4
         with:

@@ -1,6 +1,6 @@
 /**
  * `npm run bench:idle`: measures the CPU time and memory of clusters without clients. The baselines are
- * release 0.4.0, and Patroni with etcd.
+ * the previous release, and Patroni with etcd.
  */
 import { Command, Option } from 'commander';
 import { readFileSync } from 'node:fs';
@@ -8,7 +8,6 @@ import { join } from 'node:path';
 import { Deployment, ROOT } from '../e2e/deployment';
 import { buildRelease, deployRelease } from '../e2e/earlier-release';
 import { pause, run } from '../lab/shell';
-import { RELEASES } from '../support/releases';
 import { hostsOf, measureIdle, type Host, type Idle } from './idle';
 import { Installation } from './installation';
 import { PeerPair } from './peers/pair';
@@ -54,10 +53,10 @@ const SUBJECTS: Record<string, (deployment: Deployment, measure: Measure) => Pro
     const pair = await PeerPair.start((await Installation.find(lab.name)).place, 'patroni');
     await measure([pair.host]).finally(() => pair.remove());
   },
-  'init-0.4.0': async (deployment, measure) => {
-    const checkout = await buildRelease(RELEASES[3]);
-    if (checkout === null) throw new Error('this clone lacks release 0.4.0');
-    await deployRelease(deployment, checkout, 'pgswarm:0.4.0');
+  'init-previous': async (deployment, measure) => {
+    const checkout = await buildRelease();
+    if (checkout === null) throw new Error('this clone lacks the previous release');
+    await deployRelease(deployment, checkout);
     await createFromInit(deployment, checkout);
     await measure();
   },

@@ -1,12 +1,12 @@
 /**
- * `npm run bench:release`: compares the switchover downtime of this build with that of an earlier
+ * `npm run bench:release`: compares the switchover downtime of this build with that of the previous
  * release. The two labs take turns, so that changes in the machine's speed affect both alike.
  */
-import { Command, Option } from 'commander';
+import { Command } from 'commander';
 import { join } from 'node:path';
 import { Deployment } from '../e2e/deployment';
 import { buildRelease, deployRelease } from '../e2e/earlier-release';
-import { RELEASES } from '../support/releases';
+import { PREVIOUS_RELEASE } from '../support/releases';
 import { Installation } from './installation';
 import { ManagedPair } from './managed-pair';
 import { runPhase, type Subject } from './phase';
@@ -17,16 +17,14 @@ import { UnmanagedPair } from './unmanaged-pair';
 interface Options {
   readonly lab: string;
   readonly releaseLab: string;
-  readonly release: string;
   readonly file: string;
   readonly n: number;
 }
 
-async function installRelease({ releaseLab, release: version }: Options): Promise<void> {
-  const release = RELEASES.find((each) => each.version === version)!;
-  const checkout = await buildRelease(release);
-  if (checkout === null) throw new Error(`this clone lacks commit ${release.commit}`);
-  await deployRelease(await Deployment.open(releaseLab), checkout, `pgswarm:${version}`);
+async function installRelease(lab: string): Promise<void> {
+  const checkout = await buildRelease();
+  if (checkout === null) throw new Error(`this clone lacks commit ${PREVIOUS_RELEASE.commit}`);
+  await deployRelease(await Deployment.open(lab), checkout);
 }
 
 async function createCluster(name: string, lab: string, file: string): Promise<Subject<unknown>> {
@@ -35,13 +33,12 @@ async function createCluster(name: string, lab: string, file: string): Promise<S
   return { name, uri: await cluster.uri(), switchOver: (isOver) => cluster.switchOver(isOver) };
 }
 
-async function main(options: Options): Promise<void> {
-  const { lab, releaseLab, release, file, n } = options;
+async function main({ lab, releaseLab, file, n }: Options): Promise<void> {
   await Deployment.open(lab);
-  await installRelease(options);
+  await installRelease(releaseLab);
   const { place } = await Installation.find(lab);
   const clusters = [
-    await createCluster(release, releaseLab, file),
+    await createCluster(PREVIOUS_RELEASE.version, releaseLab, file),
     await createCluster('this build', lab, file),
   ];
   const pair = await UnmanagedPair.start(place, { archive: true });
@@ -68,11 +65,6 @@ async function main(options: Options): Promise<void> {
 const program = new Command('bench:release')
   .requiredOption('--lab <name>', 'the lab for this build; its clusters are deleted')
   .requiredOption('--release-lab <name>', 'the lab for the release; its clusters are deleted')
-  .addOption(
-    new Option('--release <version>', 'the release to compare with')
-      .choices(RELEASES.map(({ version }) => version))
-      .makeOptionMandatory(),
-  )
   .option('-f, --file <file>', 'the cluster file', join(__dirname, 'peers/trio.yaml'))
   .option('-n <count>', 'switchovers for each build', Number, 21);
 

@@ -10,8 +10,8 @@ import { alertRules } from '../support/monitoring';
 import { spec } from '../support/world';
 import { specsRead } from './spec';
 
-/** These rules described a state that can no longer occur. */
-const OBSOLETE_RULES = ['unlisted-primary-silent', 'primary-not-among-servers'];
+/** Rules of the previous release that described a state that can no longer occur. */
+const OBSOLETE_RULES: readonly string[] = [];
 
 export interface Names {
   /** Rule IDs appear in events, logs, `pgswarm why` and `pgswarm plan`. */
@@ -21,8 +21,8 @@ export interface Names {
   readonly stacks: Readonly<Record<string, Stack>>;
   /** The objects of a cluster `orders` with the servers `pg1` and `pg2`. */
   readonly cluster: ReturnType<typeof clusterNames>;
-  /** The object names for each recorded cluster file. They were not recorded for 0.1.0. */
-  readonly files?: Readonly<Record<string, ReturnType<typeof clusterNames>>>;
+  /** The object names for each recorded cluster file. */
+  readonly files: Readonly<Record<string, ReturnType<typeof clusterNames>>>;
 }
 
 export const namesOffered = (version: string): Names => ({

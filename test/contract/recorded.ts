@@ -1,7 +1,8 @@
-/** The recorded public interface of each release: one folder per version, one file per topic. */
+/** The recorded public interface of the previous release, with one file per topic. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Spec } from '../../src/core/spec/spec';
+import { PREVIOUS_RELEASE } from '../support/releases';
 import { type KeptCluster } from './cluster';
 import { type Commands } from './commands';
 import { type Environments } from './environment';
@@ -26,5 +27,7 @@ interface Records {
 
 export const recordFolder = (version: string): string => join(__dirname, 'record', version);
 
-export const recorded = <Name extends keyof Records>(version: string, name: Name): Records[Name] =>
-  JSON.parse(readFileSync(join(recordFolder(version), `${name}.json`), 'utf8')) as Records[Name];
+export const recorded = <Name extends keyof Records>(name: Name): Records[Name] =>
+  JSON.parse(
+    readFileSync(join(recordFolder(PREVIOUS_RELEASE.version), `${name}.json`), 'utf8'),
+  ) as Records[Name];

@@ -99,19 +99,12 @@ export function fieldsRefused(was: Fields, is: Fields): readonly string[] {
 
 const parentOf = (path: string): string => path.replace(/\.[^.]+$/, '');
 
-/** Each pattern accepts everything that its key did. */
-const WIDENED_PATTERNS: Readonly<Record<string, string>> = {
-  '^[a-z_][a-z0-9_]*$': '^[A-Za-z_][A-Za-z0-9_-]*$',
-};
-
 function refused(path: string, was: Field, is: Field): readonly string[] {
   const [before, now] = [was.default, is.default].map((value) => JSON.stringify(value));
   const types = was.type.filter((type) => !is.type.includes(type));
   const values = (was.values ?? []).filter((value) => is.values?.includes(value) === false);
   const isListed = was.values === undefined && is.values !== undefined;
-  const forms = (is.forms ?? []).filter(
-    (form) => was.forms?.some((old) => [old, WIDENED_PATTERNS[old]].includes(form)) !== true,
-  );
+  const forms = (is.forms ?? []).filter((form) => was.forms?.includes(form) !== true);
   const limits = Object.entries(is.limits ?? {}).filter(([name, limit]) => {
     const sign = name.startsWith('min') ? 1 : -1;
     return sign * limit > sign * (was.limits?.[name] ?? -sign * Infinity);

@@ -29,8 +29,7 @@ const INSPECTION_COMMANDS: readonly string[] = [
 /** The longest time that any operation should take in a healthy lab. */
 const DEFAULT_TIMEOUT_MS = 120_000;
 
-/** The second wording comes from operators before 0.3.0, which the upgrade tests run. */
-const NO_LEADER = /currently no operator leader|No operator leads/;
+const NO_LEADER = /currently no operator leader/;
 
 /**
  * Stops a server's startup process as a debugger does, because pgswarm would resume it after SIGSTOP.

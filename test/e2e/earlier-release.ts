@@ -1,14 +1,17 @@
-/** Builds an earlier release from Git history and deploys it in the lab. */
+/** Builds the previous release from Git history and deploys it in the lab. */
 import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { buildProductImage } from '../lab/images';
 import { attempt, pipe, run, waitFor } from '../lab/shell';
 import { productionModules } from '../lab/stage';
-import { type Release } from '../support/releases';
+import { PREVIOUS_RELEASE } from '../support/releases';
 import { ROOT, type Deployment } from './deployment';
 
+export const RELEASE_IMAGE = `pgswarm:${PREVIOUS_RELEASE.version}`;
+
 /** Returns the folder of the compiled release, or null if this clone lacks its commit. */
-export async function buildRelease({ commit }: Release): Promise<string | null> {
+export async function buildRelease(): Promise<string | null> {
+  const { commit } = PREVIOUS_RELEASE;
   if ((await attempt(['git', '-C', ROOT, 'cat-file', '-e', commit])).code !== 0) return null;
   const checkout = join(ROOT, '.build/releases', commit);
   if (existsSync(checkout)) return checkout;
@@ -26,21 +29,17 @@ export async function buildRelease({ commit }: Release): Promise<string | null> 
 }
 
 /** Returns when every operator runs the release, so that no newer one can create the cluster. */
-export async function deployRelease(
-  deployment: Deployment,
-  checkout: string,
-  image: string,
-): Promise<void> {
+export async function deployRelease(deployment: Deployment, checkout: string): Promise<void> {
   const { lab } = deployment;
   await lab.load(
     await buildProductImage(lab.hostDocker, {
       program: join(checkout, 'dist'),
       checkout,
-      tag: image,
+      tag: RELEASE_IMAGE,
     }),
   );
   const previous = process.env['PGSWARM_IMAGE'];
-  process.env['PGSWARM_IMAGE'] = image;
+  process.env['PGSWARM_IMAGE'] = RELEASE_IMAGE;
   try {
     await deployment.update([
       'stack',
@@ -56,7 +55,7 @@ export async function deployRelease(
   const managers = (await deployment.docker(['node', 'ls', '-q', '-f', 'role=manager'])).split(
     '\n',
   );
-  await waitFor(`every operator to run ${image}`, 180_000, async () => {
+  await waitFor(`every operator to run ${RELEASE_IMAGE}`, 180_000, async () => {
     const tasks = await deployment.docker([
       'service',
       'ps',
@@ -65,7 +64,8 @@ export async function deployRelease(
       'pgswarm_operator',
     ]);
     const running = tasks.split('\n').filter((task) => task.startsWith('Running'));
-    return running.length === managers.length && running.every((task) => task.endsWith(image))
+    return running.length === managers.length &&
+      running.every((task) => task.endsWith(RELEASE_IMAGE))
       ? true
       : undefined;
   });

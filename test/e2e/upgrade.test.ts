@@ -1,19 +1,19 @@
 /**
- * Upgrades from the oldest and the newest release and rolls back, while a client writes. The operators
+ * Upgrades from the previous release and rolls back, while a client writes. The operators
  * are upgraded first, which restarts no server or endpoint. No acknowledged row may be lost.
  */
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { productImage } from '../lab/images';
-import { run, waitFor } from '../lab/shell';
+import { run } from '../lab/shell';
 import { BUCKET, BUCKET_KEYS, hasStore, openBucket, type Bucket } from '../support/bucket';
 import { eventually } from '../support/eventually';
-import { UPGRADED_RELEASES, type Release } from '../support/releases';
+import { PREVIOUS_RELEASE } from '../support/releases';
 import { Writer } from '../support/writer';
 import { queryOnce } from './clients-writing';
 import { Deployment } from './deployment';
-import { buildRelease, deployRelease } from './earlier-release';
+import { buildRelease, deployRelease, RELEASE_IMAGE } from './earlier-release';
 
 const SECRET = 'veteran-off-site';
 const CLUSTER = 'veteran';
@@ -32,17 +32,8 @@ spec:
 ${SERVERS.map((name) => `    - { name: ${name}, node: { hostname: n${name.slice(2)} }, port: 5470 }`).join('\n')}
 `;
 
-for (const release of UPGRADED_RELEASES) {
-  describe(`an upgrade from ${release.version}`, function () {
-    this.timeout(400_000);
-    testUpgrade(release);
-  });
-}
-
-function testUpgrade(release: Release): void {
-  const oldImage = `pgswarm:${release.version}`;
-  /** 0.1.0 has no endpoints, no off-site copies and no `upgrade` command. */
-  const isFirst = release.version === '0.1.0';
+describe(`an upgrade from ${PREVIOUS_RELEASE.version}`, function () {
+  this.timeout(400_000);
   /** Run in reverse order, even if the setup fails halfway. */
   const cleanups: (() => Promise<unknown>)[] = [];
   let deployment: Deployment;
@@ -62,13 +53,14 @@ function testUpgrade(release: Release): void {
         deployment.asSuperuser(CLUSTER, server, 'select pg_postmaster_start_time()'),
       ),
     );
+  const endpoints = SERVERS.map((server) => `pgswarm-${CLUSTER}-${server}_rw`);
+  const services = [...SERVERS.map((server) => `pgswarm-${CLUSTER}-${server}`), ...endpoints];
   const images = async (): Promise<readonly string[]> => {
     const format = '{{.Spec.TaskTemplate.ContainerSpec.Image}}';
-    const services = SERVERS.map((server) => `pgswarm-${CLUSTER}-${server}`);
     const text = await deployment.docker(['service', 'inspect', '--format', format, ...services]);
     return text.trim().split('\n');
   };
-  const all = (image: string): readonly string[] => SERVERS.map(() => image);
+  const all = (image: string): readonly string[] => services.map(() => image);
   /** Runs `act` and logs the write downtime, which depends too much on machine load to assert. */
   const under = async (what: string, act: () => Promise<unknown>): Promise<void> => {
     const sinceMs = writer.now();
@@ -78,14 +70,12 @@ function testUpgrade(release: Release): void {
     console.log(`      ${what}: longest write downtime ${Math.round(durationMs)} ms`);
   };
 
-  const endpoints = isFirst ? [] : SERVERS.map((server) => `pgswarm-${CLUSTER}-${server}_rw`);
   const endpointContainers = async (): Promise<readonly string[]> => {
     const containers = await Promise.all(endpoints.map((name) => deployment.containers(name)));
     return containers.flat().map(({ id }) => id);
   };
   /** Retries, because the endpoint may still be restarting. */
   const expectEndpointServes = async (): Promise<void> => {
-    if (isFirst) return;
     const uri = (await must('connect', CLUSTER, '--with-password')).trim();
     const rows = await eventually(() => queryOnce(uri, 'select pg_is_in_recovery() as standby'));
     expect(rows).to.deep.equal([{ standby: false }]);
@@ -110,14 +100,14 @@ function testUpgrade(release: Release): void {
 
   before(async function () {
     this.timeout(900_000);
-    checkout = (await buildRelease(release)) ?? this.skip();
+    checkout = (await buildRelease()) ?? this.skip();
     deployment = await Deployment.open();
-    const features = isFirst ? '' : `  endpoint: { port: 6470 }\n${await offSiteSpec()}`;
+    const features = `  endpoint: { port: 6470 }\n${await offSiteSpec()}`;
     cleanups.push(async () => {
       await must('upgrade', '--image', productImage);
       await deployment.clear();
     });
-    await deployRelease(deployment, checkout, oldImage);
+    await deployRelease(deployment, checkout);
     await oldPgswarm(
       'apply',
       '-f',
@@ -153,40 +143,33 @@ function testUpgrade(release: Release): void {
     const containers = await endpointContainers();
     await under('operator upgrade', () => must('upgrade', '--image', productImage));
     const status = await deployment.ready(CLUSTER, 'pg1');
-    expect(status).to.include({ image: oldImage, upgrade: productImage });
+    expect(status).to.include({ image: RELEASE_IMAGE, upgrade: productImage });
     expect(await postmasters()).to.deep.equal(before);
-    expect(await images()).to.deep.equal(all(oldImage));
+    expect(await images()).to.deep.equal(all(RELEASE_IMAGE));
     expect(await endpointContainers()).to.deep.equal(containers);
     await expectEndpointServes();
   });
 
-  it('upgrades the servers on request', async () => {
+  it('upgrades the servers and endpoints on request', async () => {
     await under('server upgrade', () => must('upgrade', CLUSTER));
     expect(await images()).to.deep.equal(all(productImage));
     await deployment.ready(CLUSTER, 'pg1');
     await expectEndpointServes();
   });
 
-  if (!isFirst) {
-    it('restores from the off-site backup that the earlier release uploaded', async function () {
-      if (bucket === null) this.skip();
-      await must('drill', CLUSTER, '--remote');
-    });
-  }
+  it('restores from the off-site backup that the earlier release uploaded', async function () {
+    if (bucket === null) this.skip();
+    await must('drill', CLUSTER, '--remote');
+  });
 
   it('can be rolled back', async () => {
-    await under(`rollback to ${release.version}`, async () => {
-      await must('upgrade', '--image', oldImage);
-      // The operators of 0.1.0 update the servers automatically.
-      if (!isFirst) await oldPgswarm('upgrade', CLUSTER);
-      await waitFor('the former image on every server', 120_000, async () =>
-        (await images()).every((image) => image === oldImage) ? true : undefined,
-      );
-      // The operators of 0.1.0 do not switch back to the declared primary.
-      await deployment.until(CLUSTER, 'all servers running', ({ servers }) =>
-        servers.every(({ role, streaming }) => role === 'primary' || streaming),
-      );
+    await under('rollback', async () => {
+      await must('upgrade', '--image', RELEASE_IMAGE);
+      await oldPgswarm('upgrade', CLUSTER);
     });
+    expect(await images()).to.deep.equal(all(RELEASE_IMAGE));
+    await deployment.ready(CLUSTER, 'pg1');
+    await expectEndpointServes();
   });
 
   it('loses no acknowledged writes', async () => {
@@ -194,4 +177,4 @@ function testUpgrade(release: Release): void {
     expect(writer.acknowledged).to.be.above(1000);
     expect(await writer.missingOnPrimary()).to.deep.equal([]);
   });
-}
+});

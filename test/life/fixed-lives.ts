@@ -353,6 +353,12 @@ export const FIXED_LIVES: readonly FixedLife[] = [
       `a tier, an incremental chain and the version before an upgrade are restored from the copies of ${version}`,
     ),
   ),
+  ...versionsSince('0.5.0').map((version) =>
+    majorUpgrade(
+      `subscription-${version}`,
+      `a subscription of ${version} resumes, and its gap and a jump of the clock are remembered`,
+    ),
+  ),
   ...['3', '4', '5', '6', '7'].map((seed) => life(`seed-${seed}`, 'random steps', '--seed', seed)),
   ...HUNTS,
   steps('edits', 'edits of several fields', 'backup.1 edit.1 edit.2 restore.3 accept.1'),

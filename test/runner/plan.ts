@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { LabError } from '../lab/shell';
 import { repository } from '../lab/stage';
 import { FIXED_LIVES } from '../life/fixed-lives';
-import { UPGRADED_RELEASES } from '../support/releases';
 import { fastTestsJob, hostJob, integrationJob, linterJob, nameOf, type Job } from './jobs';
 import { lifeJob, onlyMatching, simulationJob, swarmJob } from './jobs';
 import { type Need } from './prepare';
@@ -108,14 +107,6 @@ function otherVersions(): Jobs {
 
 const e2e = (names: string): readonly Job[] =>
   words(names).map((name) => swarmJob(name, NEEDS[`e2e/${name}`]));
-
-/** The upgrade from each of these releases is one job. */
-const releaseUpgrades = (): Jobs =>
-  UPGRADED_RELEASES.flatMap(({ version }) =>
-    e2e('upgrade').map((job) =>
-      onlyMatching(job, `an upgrade from ${version}`, `e2e/upgrade-${version}`),
-    ),
-  );
 
 const readingPackedPages = (job: Job): Job => ({ ...job, reads: ['README.md', 'CHANGELOG.md'] });
 
@@ -231,7 +222,7 @@ function everything(): readonly Part[] {
       queues: [{ lab: 'test', jobs: e2e('package').map(readingPackedPages) }],
     },
     // While all containers are replaced, a second lab can delay the primary until its lease expires.
-    { name: 'swarm-releases', queues: [{ lab: 'test', jobs: releaseUpgrades() }] },
+    { name: 'swarm-releases', queues: [{ lab: 'test', jobs: e2e('upgrade') }] },
     swarms('swarm-logical', [e2e('subscriber'), e2e('tables')]),
     swarms('swarm-migration', [e2e('major-upgrade import'), e2e('extensions versions')]),
     // Disaster recovery destroys its Swarm, so it comes last.

@@ -1,20 +1,11 @@
-/** Earlier releases, oldest first. The current code must stay compatible with each of them. */
-export const RELEASES = [
-  { version: '0.1.0', commit: '85c48f7' },
-  // This commit's package.json still contains the version 0.1.0.
-  { version: '0.2.0', commit: 'aa268c9' },
-  { version: '0.3.0', commit: '8de7d24d' },
-  { version: '0.4.0', commit: '6e0003d5' },
-] as const;
+/** The release whose interface the current code must keep, and from which it must upgrade. */
+export const PREVIOUS_RELEASE = { version: '0.5.0', commit: '1425311e' } as const;
 
-export type Release = (typeof RELEASES)[number];
-export type ReleaseVersion = Release['version'];
+/** All releases, oldest first. The current code must open the data that each of them stored. */
+const VERSIONS = ['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0'] as const;
 
-/** The releases that are upgraded on a Swarm, which is slow. Stored fixtures cover all of them. */
-export const UPGRADED_RELEASES: readonly Release[] = [RELEASES[0], RELEASES.at(-1)!];
+export type ReleaseVersion = (typeof VERSIONS)[number];
 
 /** The versions of the given release and of all later ones. */
-export const versionsSince = (first: ReleaseVersion): readonly ReleaseVersion[] => {
-  const versions = RELEASES.map(({ version }) => version);
-  return versions.slice(versions.indexOf(first));
-};
+export const versionsSince = (first: ReleaseVersion): readonly ReleaseVersion[] =>
+  VERSIONS.slice(VERSIONS.indexOf(first));

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { load } from 'js-yaml';
 import { validateDocument } from '../../src/adapters/files/documents';
 import { recordFolder } from '../contract/recorded';
-import { RELEASES } from './releases';
+import { PREVIOUS_RELEASE } from './releases';
 
 interface Schema {
   readonly type: string | readonly string[];
@@ -24,7 +24,7 @@ export interface SchemaField {
 type Tree = Record<string, unknown>;
 
 const SCHEMA = join(__dirname, '../../crds/postgrescluster.schema.json');
-const FOLDER = recordFolder(RELEASES.at(-1)!.version);
+const FOLDER = recordFolder(PREVIOUS_RELEASE.version);
 const DOCUMENTS = readdirSync(FOLDER)
   .filter((name) => name.endsWith('.yaml'))
   .map((name) => load(readFileSync(join(FOLDER, name), 'utf8')));

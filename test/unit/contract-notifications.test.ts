@@ -27,7 +27,7 @@ for (const version of versionsSince('0.4.0')) {
       expect(await notify(leaderPorts(store, status, 10))).to.deep.equal([
         '/slow last backup failed',
       ]);
-      const well = recorded(version, 'cluster').status;
+      const well = recorded('cluster').status;
       expect(await notify(leaderPorts(store, well, 11))).to.deep.equal([
         '/fast BackupRecent has recovered',
         '/slow BackupRecent has recovered',

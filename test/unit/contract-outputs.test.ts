@@ -4,33 +4,28 @@ import { metricsOffered } from '../contract/metrics';
 import { recorded } from '../contract/recorded';
 import { fieldsMissing, shapesOffered } from '../contract/shapes';
 import { sentences, takenAway } from '../contract/taken-away';
-import { RELEASES } from '../support/releases';
+import { PREVIOUS_RELEASE } from '../support/releases';
 
-/** Computed once, because it runs the compiler. */
-let shapes: ReturnType<typeof shapesOffered> | undefined;
+const { version } = PREVIOUS_RELEASE;
 
-for (const { version } of RELEASES) {
-  describe(`the machine-readable output of ${version}`, () => {
-    it('keeps all JSON fields of commands and servers', () => {
-      const now = (shapes ??= shapesOffered());
-      const before = Object.entries(recorded(version, 'shapes'));
-      const missing = before.flatMap(([what, shape]) =>
-        fieldsMissing(what, shape, now[what] ?? {}),
-      );
-      expect(missing).to.deep.equal([]);
-      // The timeout is disabled because this CPU-bound test compiles most of the source.
-    }).timeout(0);
+describe(`the machine-readable output of ${version}`, () => {
+  it('keeps all JSON fields of commands and servers', () => {
+    const now = shapesOffered();
+    const before = Object.entries(recorded('shapes'));
+    const missing = before.flatMap(([what, shape]) => fieldsMissing(what, shape, now[what] ?? {}));
+    expect(missing).to.deep.equal([]);
+    // The timeout is disabled because this CPU-bound test compiles most of the source.
+  }).timeout(0);
 
-    it('is returned for the same requests', async () => {
-      const missing = answersMissing(recorded(version, 'answers'), await answersOffered());
-      expect(missing).to.deep.equal([]);
-    });
-
-    it('keeps all metrics', async () => {
-      const lost = takenAway(recorded(version, 'metrics'), await metricsOffered(), ['metrics']);
-      expect(
-        sentences(lost, 'dashboards depend on this metric, so it must not change'),
-      ).to.deep.equal([]);
-    });
+  it('is returned for the same requests', async () => {
+    const missing = answersMissing(recorded('answers'), await answersOffered());
+    expect(missing).to.deep.equal([]);
   });
-}
+
+  it('keeps all metrics', async () => {
+    const lost = takenAway(recorded('metrics'), await metricsOffered(), ['metrics']);
+    expect(
+      sentences(lost, 'dashboards depend on this metric, so it must not change'),
+    ).to.deep.equal([]);
+  });
+});

@@ -23,7 +23,7 @@ import {
 import { DockerService } from '../support/docker-service';
 import { readSecret, runOnSwarm } from '../support/fake-installation';
 import { MemoryStore } from '../support/memory-store';
-import { versionsSince } from '../support/releases';
+import { PREVIOUS_RELEASE, versionsSince } from '../support/releases';
 
 const PREDECESSORS = {
   orders: {
@@ -73,7 +73,7 @@ for (const version of versionsSince('0.3.0')) {
       const spec = specsRead(version)['every-field.yaml']!;
       expect(isRecoverySourceMissing(spec, await recreate(store, 'orders'))).to.equal(true);
       expect(isRecoverySourceMissing(spec, await recreate(store, 'deleted'))).to.equal(false);
-      const other = specsRead(version)['shared-path.yaml']!;
+      const other = specsRead(PREVIOUS_RELEASE.version)['shared-path.yaml']!;
       const { state } = await openRecords(store, 'orders');
       expect(isRecoverySourceMissing(other, state!)).to.equal(false);
     });

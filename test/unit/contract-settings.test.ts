@@ -4,26 +4,26 @@ import { namesOffered } from '../contract/names';
 import { recorded } from '../contract/recorded';
 import { fieldsOffered, fieldsRefused, specsRead } from '../contract/spec';
 import { sentences, takenAway } from '../contract/taken-away';
-import { RELEASES } from '../support/releases';
+import { PREVIOUS_RELEASE } from '../support/releases';
 
-for (const { version } of RELEASES) {
-  describe(`the configuration of ${version}`, () => {
-    it('is still valid in a cluster file', () => {
-      expect(fieldsRefused(recorded(version, 'spec'), fieldsOffered())).to.deep.equal([]);
-    });
+const { version } = PREVIOUS_RELEASE;
 
-    it('keeps the meaning of each field', () => {
-      const lost = takenAway(recorded(version, 'spec-read'), specsRead(version), ['spec']);
-      expect(sentences(lost, 'existing files must keep their meaning')).to.deep.equal([]);
-    });
-
-    it('keeps the meaning of each environment variable', () => {
-      expect(variablesIgnored(recorded(version, 'environment'))).to.deep.equal([]);
-    });
-
-    it('keeps all names', () => {
-      const lost = takenAway(recorded(version, 'names'), namesOffered(version));
-      expect(sentences(lost, 'users depend on this name, so it must not change')).to.deep.equal([]);
-    });
+describe(`the configuration of ${version}`, () => {
+  it('is still valid in a cluster file', () => {
+    expect(fieldsRefused(recorded('spec'), fieldsOffered())).to.deep.equal([]);
   });
-}
+
+  it('keeps the meaning of each field', () => {
+    const lost = takenAway(recorded('spec-read'), specsRead(version), ['spec']);
+    expect(sentences(lost, 'existing files must keep their meaning')).to.deep.equal([]);
+  });
+
+  it('keeps the meaning of each environment variable', () => {
+    expect(variablesIgnored(recorded('environment'))).to.deep.equal([]);
+  });
+
+  it('keeps all names', () => {
+    const lost = takenAway(recorded('names'), namesOffered(version));
+    expect(sentences(lost, 'users depend on this name, so it must not change')).to.deep.equal([]);
+  });
+});

@@ -13,9 +13,11 @@ import { type SpecRecord } from '../../src/core/spec/spec';
 import { recorded, recordFolder } from '../contract/recorded';
 import { specsRead } from '../contract/spec';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
-import { RELEASES } from '../support/releases';
+import { PREVIOUS_RELEASE } from '../support/releases';
 import { planPathOf } from '../support/plan-paths';
 import { editOf, specFields, withValue } from '../support/spec-edits';
+
+const FOLDER = recordFolder(PREVIOUS_RELEASE.version);
 
 describe('spec comparison', () => {
   let folder: string;
@@ -46,7 +48,7 @@ describe('spec comparison', () => {
     return plan.changes;
   }
 
-  const full = validateClusterFile(join(recordFolder('0.2.0'), 'every-field.yaml'), []);
+  const full = validateClusterFile(join(FOLDER, 'every-field.yaml'), []);
   const spec = full.spec!;
 
   for (const field of specFields()) {
@@ -71,7 +73,7 @@ describe('spec comparison', () => {
   });
 
   it('plans and applies adding and removing archive.remote', async () => {
-    const { document } = validateClusterFile(join(recordFolder('0.2.0'), 'shared-path.yaml'), []);
+    const { document } = validateClusterFile(join(FOLDER, 'shared-path.yaml'), []);
     const local = withValue(document, ['spec', 'archive'], {});
     expect(await applyEdit(local, document)).to.deep.equal([
       { path: 'spec.archive.remote.volume', from: null, to: 'off-site' },
@@ -125,12 +127,10 @@ describe('spec comparison', () => {
     expect(listSpecDifferences(spec, reordered)).to.deep.equal([]);
   });
 
-  for (const { version } of RELEASES) {
-    it(`finds no change in a file that was applied by ${version}`, () => {
-      const current = specsRead(version);
-      for (const [file, stored] of Object.entries(recorded(version, 'spec-read'))) {
-        expect(listSpecDifferences(stored, current[file]!), file).to.deep.equal([]);
-      }
-    });
-  }
+  it('finds no change in a file that was applied by the previous release', () => {
+    const current = specsRead(PREVIOUS_RELEASE.version);
+    for (const [file, stored] of Object.entries(recorded('spec-read'))) {
+      expect(listSpecDifferences(stored, current[file]!), file).to.deep.equal([]);
+    }
+  });
 });

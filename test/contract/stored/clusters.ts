@@ -1,13 +1,16 @@
 /** Stopped clusters, with the records and volumes that a release wrote. See ../README.md. */
+import { readdirSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { archiveVolumeName } from '../../../src/core/names';
 import { isClusterRunningAsDeclared } from '../../../src/core/status';
 import { type Life } from '../../life/life';
-import { type Place } from '../../life/place/place';
+import { CLUSTER, type Place } from '../../life/place/place';
 import { eventually } from '../../support/eventually';
 import { recordFolder } from '../recorded';
 
-export type StoredCluster = 'import' | 'major-upgrade' | 'archive';
+export type StoredCluster = 'import' | 'major-upgrade' | 'archive' | 'subscription';
 
 export const clusterFile = (version: string, name: StoredCluster): string =>
   join(recordFolder(version), `${name}.tar.zst`);
@@ -31,6 +34,31 @@ export async function untilNotes(
   notes: readonly string[],
 ): Promise<void> {
   await eventually(async () => expect(await readNotes(place, server)).to.deep.equal(notes));
+}
+
+/** Waits until the status reports that changes are missing from exactly this table. */
+export async function untilGap(life: Life, table: string): Promise<void> {
+  await life.until(`the gap in ${table}`, ({ conditions }) =>
+    conditions.some(({ message }) => message.includes(`missing from "public"."${table}", because`)),
+  );
+}
+
+/** A time that the clock of the stored server showed for a moment. */
+export const WRONG_TIME_MS = Date.parse('2026-01-01T00:00:00Z');
+const HOUR_MS = 3_600_000;
+
+/** Waits until the clock history in the archive of pg1 has a reading from about this time. */
+export async function untilClockReading({ swarm }: Place, timeMs: number): Promise<void> {
+  const archive = swarm.volume(archiveVolumeName(CLUSTER, 'pg1'));
+  const system = readdirSync(archive).find((name) => /^\d+$/.test(name))!;
+  await eventually(async () => {
+    const text = await readFile(join(archive, system, 'clock-history'), 'utf8');
+    const readings = text.split('\n').map((line) => parseInt(line, 10));
+    expect(
+      readings.filter((each) => Math.abs(each - timeMs) < HOUR_MS),
+      text,
+    ).to.have.length(1);
+  });
 }
 
 export async function untilVersion(life: Life, version: number): Promise<void> {

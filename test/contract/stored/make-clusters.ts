@@ -8,7 +8,7 @@ import { type VolumeLedger } from '../../../src/core/rollback/types';
 import { type ClusterState } from '../../../src/core/state';
 import { untilRestorable } from '../../life/checks/off-site-claims';
 import { keepPlace } from '../../life/kept';
-import { WAIT, type Wanted } from '../../life/life';
+import { DECLARED, WAIT, type Wanted } from '../../life/life';
 import { patiently, UpgradeLife } from '../../life/major-upgrade/upgrade-life';
 import { BUCKET } from '../../life/place/bucket';
 import { CLUSTER, Place } from '../../life/place/place';
@@ -18,8 +18,11 @@ import {
   addNote,
   clusterFile,
   NOTES,
+  untilClockReading,
+  untilGap,
   untilNotes,
   untilVersion,
+  WRONG_TIME_MS,
   type StoredCluster,
 } from './clusters';
 import { historiesFile, type Moment, type StoredHistories } from './histories';
@@ -161,10 +164,41 @@ async function fillArchive(life: UpgradeLife): Promise<void> {
   await removePublisher(place);
 }
 
+/** Subscribes to two tables, of which one has had a gap, and lets the server's clock jump. */
+async function subscribe(life: UpgradeLife): Promise<void> {
+  const { place } = life;
+  const source = place.outside!.socket;
+  const publish = (text: string): Promise<unknown> => place.sessions.query(source, 'app', text);
+  const tables = `${NOTES}; create table replaced (id int primary key)`;
+  await eventually(() => place.sessions.query(source, 'postgres', 'select'));
+  await place.sessions.query(source, 'postgres', 'create database app');
+  await publish(`alter role postgres password '${PUBLISHER_PASSWORD}'; ${tables}`);
+  await publish('create publication everything for all tables');
+  await addNote(place, source, 'copied');
+  await life.apply({ primary: 'pg1', servers: ['pg1'] });
+  await life.sql('app', tables);
+  const from = { ...DECLARED.from, database: 'app' };
+  const subscriptions = [{ ...DECLARED, database: 'app', publications: ['everything'], from }];
+  await life.apply({ more: { ...SMALL.more, subscriptions } });
+  await untilNotes(place, 'pg1', ['copied']);
+  await eventually(async () => {
+    const [row] = await life.sql('app', 'select obj_description(oid) as text from pg_subscription');
+    expect(row!['text']).to.include('pgswarm.published=');
+  });
+
+  place.shiftServerClock('pg1', WRONG_TIME_MS - Date.now());
+  await untilClockReading(place, WRONG_TIME_MS);
+  place.shiftServerClock('pg1', 0);
+
+  await publish('drop table replaced; create table replaced (id int primary key)');
+  await untilGap(life, 'replaced');
+}
+
 const STORIES: Readonly<Record<StoredCluster, typeof upgradeTwice>> = {
   import: followSource,
   'major-upgrade': upgradeTwice,
   archive: fillArchive,
+  subscription: subscribe,
 };
 
 async function main(version: string, name: StoredCluster): Promise<void> {

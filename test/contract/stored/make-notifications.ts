@@ -21,7 +21,7 @@ const fail = (condition: Condition): Condition =>
     : condition;
 
 async function main(version: string): Promise<void> {
-  const well = recorded(version, 'cluster').status;
+  const well = recorded('cluster').status;
   const status = { ...well, conditions: well.conditions.map(fail) };
   const store = new MemoryStore();
   await notify(leaderPorts(store, status, 0));

@@ -18,6 +18,13 @@ const FAILED_BACKUP = {
   schedule: 'nightly',
   method: 'base',
 } as const;
+const ONE_STANDBY = { number: 1, names: ['pg2'] };
+const DUMP_PREVIEW = {
+  kind: 'preview',
+  target: DRILL_RECOVERY_TARGET,
+  backup: null,
+  isForDump: true,
+} as const;
 
 /** Values for the optional fields that a settled cluster lacks. Each group is one record. */
 const STATES: Readonly<Record<string, Partial<ClusterState>>> = {
@@ -289,6 +296,70 @@ const STATES: Readonly<Record<string, Partial<ClusterState>>> = {
       unchecked: '20260101T000200Z',
     },
     recoveryFile: { at, contents: { servers: '0123abcd', rootKey: '4567cdef' } },
+  },
+  renewing: {
+    contract: { ttlMs: 5000, peers: ['pg2'], selfRenewal: 'active', revision: 3 },
+    contractHandshake: { term: 1, revision: 3, offer: null },
+  },
+  handshake: {
+    contract: { ttlMs: 5000, peers: ['pg2', 'pg3'], maySkip: 1, revision: 1 },
+    contractHandshake: {
+      term: 1,
+      revision: 2,
+      offer: { ttlMs: 8000, peers: ['pg2'], revision: 2 },
+    },
+    overrideNotice: { term: 1, timeline: 1, lsn: '0/4000060', afterRevision: 7 },
+    request: { to: 'pg2', at, by: 'ada', acceptsLoss: false, primaryIsDead: false, waitMs: 60_000 },
+    refusal: {
+      ...{ generation: 1, to: 'pg2', because: 'it stopped reporting', at, attempts: 1 },
+      ...{ hasCausedDowntime: true, isDueToFailure: true, stoppedAt: at },
+    },
+  },
+  promoting: {
+    term: 3,
+    promotion: {
+      term: 3,
+      start: { timeline: 2, lsn: '0/5000060' },
+      acknowledged: { timeline: 2, lsn: '0/5000000' },
+      ...{ reservedTimeline: 3, fallback: 'pg2', isStopped: false, hasAmbiguousWal: true },
+    },
+    sync: { wanted: ONE_STANDBY, guaranteed: null, barrier: null, isInitial: true },
+  },
+  promoted: {
+    term: 3,
+    sync: { wanted: null, guaranteed: null, barrier: null, termHolders: ONE_STANDBY },
+    primaryPosition: { term: 3, timeline: 3, lsn: '0/5000060', at },
+    losses: [
+      {
+        ...{ term: 2, server: 'pg2', at, estimatedBytes: null },
+        measured: {
+          ...{ term: 2, timeline: 2, fromLsn: '0/5000000', toLsn: '0/5000060', bytes: 96 },
+          ...{ transactions: 1, isManual: true, firstCommitAt: at, lastCommitAt: at },
+          keptIn: 'diverged/20260101T000500Z',
+        },
+      },
+    ],
+  },
+  repeated: {
+    backup: {
+      request: {
+        ...{ method: 'base', incremental: false, format: 'tar', bytesPerSecondMax: null },
+        ...{ server: null, by: 'ada', interrupted: ['20260101T000400Z'], at },
+      },
+      begun: {
+        ...{ server: 'pg2', term: 1, isOnStandby: true },
+        order: {
+          ...{ id: '20260101T000500Z', method: 'base', parent: null, format: 'tar' },
+          ...{ compression: 'zstd', bytesPerSecondMax: null, because: 'ada requested it' },
+        },
+      },
+    },
+    lastBackup: { ...FAILED_BACKUP, requestedAt: at },
+    scheduleFailures: [{ ...FAILED_BACKUP, incremental: false, requestedAt: at }],
+    rehearsal: {
+      request: { ...DUMP_PREVIEW, server: null, by: 'ada', at },
+      begun: { server: 'pg2', term: 1, at, order: { ...DUMP_PREVIEW, id: 'p1', query: null } },
+    },
   },
 };
 

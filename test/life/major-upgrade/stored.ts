@@ -3,13 +3,17 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { archiveVolumeName, stateRecordName } from '../../../src/core/names';
+import { DAY_MS } from '../../../src/core/retention/tiers';
 import { type ClusterState } from '../../../src/core/state';
 import {
   addNote,
   clusterFile,
   readNotes,
+  untilClockReading,
+  untilGap,
   untilNotes,
   untilVersion,
+  WRONG_TIME_MS,
   type StoredCluster,
 } from '../../contract/stored/clusters';
 import { versionsSince, type ReleaseVersion } from '../../support/releases';
@@ -174,6 +178,19 @@ async function cutOver(life: UpgradeLife): Promise<void> {
   ]);
 }
 
+/** Only the stored records reveal the gap in one table and the earlier jump of the clock. */
+async function resumeSubscription(life: UpgradeLife): Promise<void> {
+  const { place } = life;
+  await untilGap(life, 'replaced');
+  await addNote(place, place.outside!.socket, 'resumed');
+  await untilNotes(place, 'pg1', ['copied', 'resumed']);
+
+  const laterMs = WRONG_TIME_MS + 30 * DAY_MS;
+  place.shiftServerClock('pg1', laterMs - Date.now());
+  await untilClockReading(place, laterMs);
+  await untilClockReading(place, WRONG_TIME_MS);
+}
+
 const scenariosSince = (
   first: ReleaseVersion,
   name: string,
@@ -190,4 +207,5 @@ export const STORED_SCENARIOS: Readonly<Record<string, StoredScenario>> = Object
   ...scenariosSince('0.3.0', 'accept', 'major-upgrade', accept),
   ...scenariosSince('0.3.0', 'cutover', 'import', cutOver),
   ...scenariosSince('0.4.0', 'archive', 'archive', restoreArchive),
+  ...scenariosSince('0.5.0', 'subscription', 'subscription', resumeSubscription),
 ]);
