@@ -11,7 +11,7 @@ import { productImage } from '../lab/images';
 import { resourceName } from '../lab/nodes';
 import { note, step } from '../lab/progress';
 import { LabError, pause } from '../lab/shell';
-import { MatrixCluster } from '../matrix/cluster';
+import { MatrixCluster, syncOption, type SyncMode } from '../matrix/cluster';
 import { openLab } from '../matrix/open';
 import { WritingClient } from '../support/client';
 import { UnmanagedPair } from './unmanaged-pair';
@@ -22,6 +22,7 @@ interface Options {
   readonly busy: string;
   readonly seconds: number;
   readonly rest: number;
+  readonly sync: SyncMode;
   readonly patroni: boolean;
   readonly share?: number;
   readonly lab: string;
@@ -41,6 +42,7 @@ const program = new Command('bench:busy')
     'CPU weight of the lab, in busy sessions; defaults to the number of busy processes',
     Number,
   )
+  .addOption(syncOption())
   .option('--no-patroni', 'skip the Patroni cluster')
   .option('--lab <name>', 'lab name', 'bench')
   .addOption(
@@ -66,7 +68,7 @@ interface Row {
 async function main(options: Options): Promise<void> {
   const deployment = await openLab(options);
   try {
-    const cluster = await MatrixCluster.create(deployment, { servers: 2, sync: 'none' });
+    const cluster = await MatrixCluster.create(deployment, { servers: 2, sync: options.sync });
     const place = placeOf(deployment);
     const plain = await UnmanagedPair.start(place);
     const patroni = options.patroni ? await PeerPair.start(place, 'patroni') : null;
@@ -89,7 +91,8 @@ async function main(options: Options): Promise<void> {
         });
       }
       console.log(drawn(rows));
-      if (rows.some(({ lost }) => lost > 0)) process.exitCode = 1;
+      const hasFailedOver = rows.some(({ what, changes }) => what === 'pgswarm' && changes > 0);
+      if (hasFailedOver || rows.some(({ lost }) => lost > 0)) process.exitCode = 1;
     } finally {
       await patroni?.remove();
       await plain.remove();

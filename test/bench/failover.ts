@@ -14,7 +14,7 @@ import { note, step } from '../lab/progress';
 import { LabError, pause } from '../lab/shell';
 import { repository } from '../lab/stage';
 import { cellsNamed } from '../matrix/cells';
-import { MatrixCluster, type Shape } from '../matrix/cluster';
+import { MatrixCluster, shapesOf, syncOption, type SyncMode } from '../matrix/cluster';
 import { openLab } from '../matrix/open';
 import { violations } from '../matrix/result';
 import { runMatrix, type Outcome } from '../matrix/run-matrix';
@@ -26,6 +26,7 @@ interface Options {
   readonly n: number;
   readonly cells: string;
   readonly servers?: string;
+  readonly sync: SyncMode;
   readonly rest: number;
   readonly lab: string;
   readonly image: 'build' | 'existing';
@@ -46,12 +47,6 @@ const mainCells = [
   'node-kill-lead-moved',
 ];
 
-/** The configurations with the strongest and the weakest durability guarantees. */
-const shapes: readonly Shape[] = [
-  { servers: 3, sync: 'required' },
-  { servers: 2, sync: 'none' },
-];
-
 /** Used both as the settling time and as the measurement period. */
 const steadySeconds = 30;
 
@@ -59,10 +54,9 @@ const program = new Command('bench:failover')
   .option('-n <count>', 'repetitions of each fault on each cluster', Number, 10)
   .option('--cells <names>', 'fault matrix cells to run', mainCells.join(','))
   .addOption(
-    new Option('--servers <count>', 'measure only the cluster of this size').choices(
-      shapes.map(({ servers }) => String(servers)),
-    ),
+    new Option('--servers <count>', 'measure only the cluster of this size').choices(['2', '3']),
   )
+  .addOption(syncOption())
   .option('--rest <seconds>', 'pause before each fault', Number, 6)
   .option('--lab <name>', 'lab name', 'bench')
   .addOption(
@@ -77,9 +71,11 @@ async function main(options: Options): Promise<void> {
   const deployment = await openLab(options);
   try {
     const limits = await step('measuring the baseline', () => limit(deployment, options.n));
-    const steadyPercent = await step('measuring an idle cluster', () => steady(deployment));
+    const steadyPercent = await step('measuring an idle cluster', () =>
+      steady(deployment, options.sync),
+    );
     const outcome = await runMatrix(deployment, {
-      shapes: shapes.filter(({ servers }) => servers === Number(options.servers ?? servers)),
+      shapes: shapesOf(options),
       cells: cellsNamed(options.cells.split(',')),
       repeat: options.n,
       restMs: options.rest * 1000,
@@ -103,10 +99,8 @@ const limit = ({ lab }: Deployment, n: number): Promise<CrashLimit[]> => {
 };
 
 /** Measures the CPU use of heartbeats, leases and decisions in an idle three-server cluster. */
-async function steady(deployment: Deployment): Promise<number> {
-  const [shape] = shapes;
-  if (shape === undefined) throw new Error('no cluster configuration to measure');
-  await (await MatrixCluster.create(deployment, shape)).settled();
+async function steady(deployment: Deployment, sync: SyncMode): Promise<number> {
+  await (await MatrixCluster.create(deployment, { servers: 3, sync })).settled();
   await pause(steadySeconds * 1000);
   const idle = await measureIdle(hostsOf(deployment.lab), steadySeconds);
   return idle
@@ -115,13 +109,14 @@ async function steady(deployment: Deployment): Promise<number> {
 }
 
 /** Describes the command, date and hardware for readers of the report. */
-const circumstances = ({ n, cells, servers }: Options): string => {
+const circumstances = ({ n, cells, servers, sync }: Options): string => {
   const chosen = cells === mainCells.join(',') ? '' : ` --cells ${cells}`;
   const size = servers === undefined ? '' : ` --servers ${servers}`;
+  const mode = sync === 'default' ? '' : ` --sync ${sync}`;
   const cores = cpus();
   const date = new Date().toISOString().slice(0, 10);
   const machine = `${cores.length} cores (${cores[0]?.model.trim() ?? 'unknown'})`;
-  return `\`npm run bench:failover -- -n ${n}${size}${chosen}\`, ${date}, three nodes on one machine with ${machine}`;
+  return `\`npm run bench:failover -- -n ${n}${size}${mode}${chosen}\`, ${date}, three nodes on one machine with ${machine}`;
 };
 
 function isClean({ results, failures }: Outcome): boolean {

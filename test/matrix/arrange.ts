@@ -7,7 +7,8 @@ import { type Cell, type Leaders } from './cells';
 import { CLUSTER, type MatrixCluster, type Place } from './cluster';
 import { captureScene, swarmLeader, type Scene } from './scene';
 
-const triesMax = 8;
+/** Elections have random winners, and a cell may need both leaders on one node. */
+const triesMax = 16;
 const armedMaxMs = 60_000;
 const leaderMaxMs = 60_000;
 /** The operators move Swarm leadership only after startup and 30 s of stability. */
@@ -41,8 +42,16 @@ async function rearrange(
   const { deployment, places, shape } = cluster;
   const { lab } = deployment;
   const nodes = { swarm: await swarmLeader(lab), operator: await deployment.leaderNode() };
+  const isMisplaced = (which: keyof Leaders): boolean =>
+    leaders[which] === 'spare' && places.some(({ node }) => node === nodes[which]);
+  if (isMisplaced('swarm')) {
+    await deposeSwarmLeader(cluster, nodes.swarm);
+    return 'moved the Swarm leader';
+  }
   const isRight = (place: Place): boolean =>
-    fits(leaders, nodes, place) && (shape.smallVolumeMb === undefined || place.server === 'pg1');
+    !isMisplaced('operator') &&
+    fits(leaders, nodes, place) &&
+    (shape.smallVolumeMb === undefined || place.server === 'pg1');
   if (places.some((place) => place.server === primary && isRight(place))) return null;
   const better = places.find(isRight);
   if (better !== undefined) {
@@ -64,7 +73,7 @@ const fits = (
 ): boolean =>
   (['swarm', 'operator'] as const).every((which) => {
     const wanted = leaders[which];
-    return wanted === undefined || (wanted !== 'elsewhere') === (nodes[which] === node);
+    return wanted === undefined || ['here', 'moved'].includes(wanted) === (nodes[which] === node);
   });
 
 /** Makes the operators move the Swarm leader off the primary's node, bypassing their cooldown. */

@@ -1,11 +1,12 @@
 /** Defines the fault matrix: each fault, its duration and the expected outcome. */
-import { type Shape } from './cluster';
+import { type Shape, type SyncMode } from './cluster';
 import * as diskFaults from './disk-faults';
 import * as faults from './faults';
 import { type Fault } from './faults';
 import {
   isolatedWhilePromoting,
   killedBesideBrokenOverlay,
+  killedWhileStandbyReboots,
   lostWhilePromoting,
   unstartableWhilePromoting,
   killedWhilePromoting,
@@ -30,6 +31,8 @@ export interface Cell {
   readonly leaders?: Leaders;
   /** The required cluster configuration. The cell is skipped for incompatible configurations. */
   readonly needs?: Partial<Shape>;
+  /** The replication modes in which the cell is skipped. */
+  readonly skips?: readonly SyncMode[];
   /** The time limit for restoring redundancy. See `Result.backMs`. */
   readonly backTargetMs?: number;
   /**
@@ -40,10 +43,15 @@ export interface Cell {
 }
 
 export interface Leaders {
-  /** `moved` means that the operators have moved the leader off the primary's node. */
-  readonly swarm?: 'here' | 'elsewhere' | 'moved';
-  readonly operator?: 'here' | 'elsewhere' | 'moved';
+  readonly swarm?: LeaderPlacement;
+  readonly operator?: LeaderPlacement;
 }
+
+/**
+ * `moved` means that the operators have moved the leader off the primary's node. `spare` is a node
+ * without a server.
+ */
+type LeaderPlacement = 'here' | 'elsewhere' | 'moved' | 'spare';
 
 export const backTargetMs = 15_000;
 /**
@@ -54,11 +62,6 @@ const afterReturnMs = 60_000;
 const leaseGapMs = 6000;
 /** Raft elections were measured at 14 to 20 s. This adds a margin of 3 s. */
 const electionGapMs = 23_000;
-const exitGapMs = 1500;
-
-/** Without synchronous replication, a container's exit does not shorten the wait for the lease. */
-export const gapTargetOf = ({ gapTargetMs }: Cell, { sync }: Shape): number | null =>
-  gapTargetMs === exitGapMs && sync === 'none' ? leaseGapMs : gapTargetMs;
 
 const elsewhere: Leaders = { swarm: 'elsewhere', operator: 'elsewhere' };
 
@@ -77,7 +80,7 @@ const processes: readonly Cell[] = [
     fault: faults.killManager,
     until: 'written',
     primary: 'either',
-    gapTargetMs: exitGapMs,
+    gapTargetMs: leaseGapMs,
   },
   {
     name: 'manager-freeze',
@@ -94,7 +97,7 @@ const processes: readonly Cell[] = [
     until: 'written',
     // A new operator leader must wait out any unknown lease, so the old primary may restart first.
     primary: 'either',
-    gapTargetMs: exitGapMs,
+    gapTargetMs: leaseGapMs,
   },
 ];
 
@@ -128,6 +131,16 @@ const nodes: readonly Cell[] = [
     backTargetMs: afterReturnMs,
     gapTargetMs: 7000,
     leaders: { swarm: 'moved' },
+  },
+  {
+    name: 'standby-kill',
+    title: "standby's node killed, Swarm leader elsewhere",
+    fault: faults.killStandbyNode,
+    until: 15_000,
+    primary: 'stays',
+    backTargetMs: afterReturnMs,
+    gapTargetMs: 3000,
+    leaders: { swarm: 'here' },
   },
   {
     name: 'standby-kill-swarm-leader',
@@ -460,6 +473,19 @@ const compound: readonly Cell[] = [
     needs: { sync: 'none' },
   },
   {
+    name: 'node-kill-standby-reboot',
+    title: 'node killed while the only standby reboots',
+    fault: killedWhileStandbyReboots,
+    // This is long enough for the standby to start, and for a wrong promotion.
+    until: 40_000,
+    primary: 'stays',
+    gapTargetMs: null,
+    backTargetMs: afterReturnMs,
+    leaders: { swarm: 'spare', operator: 'spare' },
+    needs: { servers: 2 },
+    skips: ['none', 'required'],
+  },
+  {
     name: 'container-and-leader-kill',
     title: 'container and the operator leader SIGKILL at once',
     fault: faults.killContainerAndLeader,
@@ -546,9 +572,13 @@ export function cellsNamed(names: readonly string[]): Cell[] {
   });
 }
 
-/** Adapts the requested configuration to a cell. Returns null if they are incompatible. */
-export function shapeFor({ needs = {} }: Cell, asked: Shape): Shape | null {
-  if (needs.sync !== undefined && needs.sync !== asked.sync) return null;
+/**
+ * Adapts the requested configuration to a cell. Returns null if they are incompatible. A cell's own
+ * replication mode replaces `default`, so that a run without options covers every cell.
+ */
+export function shapeFor({ needs = {}, skips = [] }: Cell, asked: Shape): Shape | null {
+  if (skips.includes(asked.sync)) return null;
+  if (needs.sync !== undefined && ![needs.sync, 'default'].includes(asked.sync)) return null;
   if (needs.servers !== undefined && needs.servers !== asked.servers) return null;
   return { ...asked, ...needs };
 }

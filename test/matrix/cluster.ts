@@ -1,6 +1,7 @@
 /** The cluster under test in the fault matrix. */
 import { archiveVolumeName, dataVolumeName } from '../../src/core/names';
 import { type ClusterStatus } from '../../src/core/status';
+import { Option } from 'commander';
 import { type Client } from 'pg';
 import { pause } from '../lab/shell';
 import { type Deployment } from '../e2e/deployment';
@@ -8,26 +9,47 @@ import { parseLibpqUri } from '../support/libpq-uri';
 import { raceForSession } from '../support/race';
 import { CREATE_SAMPLE_TABLE } from './rows';
 
+const SYNC_MODES = {
+  default: { title: 'default replication', setting: null },
+  none: { title: 'asynchronous', setting: 'false' },
+  preferred: { title: 'synchronous, preferred', setting: '{ number: 1, durability: preferred }' },
+  required: { title: 'synchronous, required', setting: '{ number: 1, durability: required }' },
+} as const;
+
+/** `default` omits `replication.synchronous`. Only `none` may lose acknowledged commits. */
+export type SyncMode = keyof typeof SYNC_MODES;
+
+export const syncOption = (): Option =>
+  new Option('--sync <mode>', 'the replication mode; none is asynchronous')
+    .choices(Object.keys(SYNC_MODES))
+    .default('default');
+
 /** The cluster configuration for a cell. */
 export interface Shape {
   readonly servers: 2 | 3;
-  /** With `required`, every acknowledged commit is replicated to at least one standby. */
-  readonly sync: 'none' | 'preferred' | 'required';
+  readonly sync: SyncMode;
   /** The size limit for the first server's data volume. */
   readonly smallVolumeMb?: number;
   /** Whether every volume has its own disk, which can hang, fail or lose power. */
   readonly hasLoopDisks?: true;
 }
 
+/** The clusters of three and two servers, or only that of the given size. */
+export const shapesOf = ({ servers, sync }: { servers?: string; sync: SyncMode }): Shape[] =>
+  ([3, 2] as const)
+    .filter((count) => count === Number(servers ?? count))
+    .map((count) => ({ servers: count, sync }));
+
 export const shapeName = ({ servers, sync, smallVolumeMb, hasLoopDisks }: Shape): string =>
   [
     `${servers} servers`,
-    sync === 'none' ? 'asynchronous' : `synchronous, ${sync}`,
+    SYNC_MODES[sync].title,
     ...(smallVolumeMb === undefined ? [] : [`${smallVolumeMb} MB for pg1`]),
     ...(hasLoopDisks === true ? ['loop disks'] : []),
   ].join(', ');
 
 export const CLUSTER = 'matrix';
+export const SUBNET = '10.0.220.0/24';
 const port = 5450;
 const settledMaxMs = 180_000;
 const pollMs = 50;
@@ -191,15 +213,14 @@ const placesOf = ({ servers }: Shape): Place[] =>
   }));
 
 function specOf(shape: Shape): string {
-  const { sync } = shape;
-  const synchronous = `{ synchronous: { mode: any, number: 1, durability: ${sync} } }`;
+  const { setting } = SYNC_MODES[shape.sync];
   return `
 apiVersion: pgswarm.dev/v1
 kind: PostgresCluster
 metadata: { name: ${CLUSTER} }
 spec:
   postgres: { version: 17, parameters: { shared_buffers: 128MB } }
-  network: { subnet: 10.0.220.0/24 }
+  network: { subnet: ${SUBNET} }
   primary: pg1
   servers:
 ${placesOf(shape)
@@ -207,7 +228,7 @@ ${placesOf(shape)
     ({ server, node }) => `    - { name: ${server}, node: { hostname: ${node} }, port: ${port} }`,
   )
   .join('\n')}
-${sync === 'none' ? '' : `  replication: ${synchronous}\n`}  failover: { mode: automatic, ttl: 5s }
+${setting === null ? '' : `  replication: { synchronous: ${setting} }\n`}  failover: { mode: automatic, ttl: 5s }
 `;
 }
 

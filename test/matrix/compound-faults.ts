@@ -1,12 +1,20 @@
 /** Faults that occur during another operation or on top of another failure. */
+import { serviceName } from '../../src/core/names';
 import { waitFor } from '../lab/shell';
 import { CLUSTER } from './cluster';
-import { inNode, killContainer, stopReplication, type Fault } from './faults';
+import {
+  cutFromClusterNetwork,
+  inNode,
+  killContainer,
+  stopReplication,
+  type Fault,
+} from './faults';
 import { type Actor, type Scene } from './scene';
 
 /** The default of `failover.maxLag`. */
 const lagBytesMax = 16 * 1024 * 1024;
 const FILLER = 'create table filler as select generate_series(1, 600000) n';
+const COMMIT = `psql -h /run/pgswarm -U postgres -c "select pg_logical_emit_message(true, 'matrix', '')"`;
 const REMOVE_DELAY = 'sed -i /recovery_end_command/d postgresql.auto.conf';
 
 /** The standbys are too far behind to be promoted, and the primary's container dies. */
@@ -24,6 +32,33 @@ export const laggingStandby: Fault = async (scene) => {
     await heal?.();
     await deployment.sql(CLUSTER, 'drop table if exists filler');
   };
+};
+
+/**
+ * The only standby's node reboots, and commits continue without it. The primary's node fails when
+ * the standby's container starts, so that the standby lacks acknowledged commits.
+ */
+export const killedWhileStandbyReboots: Fault = async (scene) => {
+  const { lab, primary } = scene;
+  const standby = targetOf(scene);
+  await lab.kill(standby.node);
+  // The standby must not catch up, however long it takes to kill the primary. The filter
+  // disappears with the primary's container.
+  await cutFromClusterNetwork(scene);
+  // This returns once commits no longer wait for the standby.
+  await inNode(lab, primary.node, `timeout 60 docker exec ${primary.container} ${COMMIT}`);
+  await lab.start(standby.node);
+  await waitFor("the standby's manager and container to return", 120_000, async () => {
+    const hasQuorum = (await lab.status()).some(
+      ({ name, manager }) => name === standby.node && manager === 'Reachable',
+    );
+    const containers = await scene.cluster.deployment.containers(
+      serviceName(CLUSTER, standby.server),
+    );
+    return hasQuorum && containers.length > 0 ? true : undefined;
+  });
+  await lab.kill(primary.node);
+  return () => lab.start(primary.node);
 };
 
 /** Kills the old primary while a switchover waits for the target to replay the remaining WAL. */

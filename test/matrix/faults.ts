@@ -5,7 +5,7 @@
 import { type Lab, type OverlayCut } from '../lab/lab';
 import { waitFor } from '../lab/shell';
 import { OPERATOR_PORT, OPERATOR_SERVICE, POSTGRES_PORT } from '../../src/core/names';
-import { smallArchive, smallVolume } from './cluster';
+import { smallArchive, smallVolume, SUBNET } from './cluster';
 import { type Actor, type Scene } from './scene';
 
 export type Heal = () => Promise<void>;
@@ -71,6 +71,12 @@ export const killContainerAndLeader: Fault = async (scene) => {
 // ── nodes ────────────────────────────────────────────────────────────────────────────────────
 
 export const killNode: Fault = async ({ lab, primary: { node } }) => {
+  await lab.kill(node);
+  return () => lab.start(node);
+};
+
+export const killStandbyNode: Fault = async ({ lab, standbys }) => {
+  const { node } = standbys[0]!;
   await lab.kill(node);
   return () => lab.start(node);
 };
@@ -141,6 +147,10 @@ export const cutFromOperators: Fault = ({ lab, primary }) =>
 /** Disconnects the primary from its standbys. The operators can still reach all servers. */
 export const cutFromStandbys: Fault = ({ lab, primary, standbys }) =>
   filter(lab, primary, bothWays(standbys.flatMap(({ addresses }) => addresses)));
+
+/** Like `cutFromStandbys`, but also affects standbys that restart with a new address. */
+export const cutFromClusterNetwork: Fault = ({ lab, primary }) =>
+  filter(lab, primary, bothWays([SUBNET]));
 
 /** Disconnects the primary from the operators and standbys, but not from clients. */
 export const cutFromOperatorsAndStandbys: Fault = async (scene) => {

@@ -8,7 +8,7 @@ import { note } from '../lab/progress';
 import { LabError } from '../lab/shell';
 import { repository } from '../lab/stage';
 import { CELLS, cellsNamed, type Cell } from './cells';
-import { type Shape } from './cluster';
+import { shapesOf, syncOption, type SyncMode } from './cluster';
 import { openLab } from './open';
 import { randomCells } from './random';
 import { summaryTable } from './report';
@@ -21,7 +21,7 @@ interface Options {
   readonly random?: number;
   readonly seed: number;
   readonly servers?: '2' | '3';
-  readonly sync?: Shape['sync'];
+  readonly sync: SyncMode;
   readonly rest: number;
   readonly lab: string;
   readonly image: 'build' | 'existing';
@@ -29,12 +29,6 @@ interface Options {
   readonly allLogs?: boolean;
   readonly keep?: boolean;
 }
-
-/** The default configurations have the strongest and the weakest guarantees. */
-const usual: readonly Shape[] = [
-  { servers: 3, sync: 'required' },
-  { servers: 2, sync: 'none' },
-];
 
 const program = new Command('test:matrix')
   .option(
@@ -45,7 +39,7 @@ const program = new Command('test:matrix')
   .option('--random <count>', 'run this many randomly chosen cells', Number)
   .option('--seed <number>', 'seed for --random', Number, 1)
   .addOption(new Option('--servers <count>').choices(['2', '3']))
-  .addOption(new Option('--sync <durability>').choices(['none', 'preferred', 'required']))
+  .addOption(syncOption())
   .option('--rest <seconds>', 'pause before each fault', Number, 6)
   .option('--lab <name>', 'name of the lab', 'matrix')
   .addOption(
@@ -89,12 +83,6 @@ function chosen({ cells, random, seed }: Options): readonly Cell[] {
     ({ needs }) => needs?.smallVolumeMb === undefined && needs?.hasLoopDisks !== true,
   );
   return random === undefined ? named : randomCells(usable, random, seed);
-}
-
-function shapesOf({ servers, sync }: Options): readonly Shape[] {
-  if (servers === undefined && sync === undefined) return usual;
-  const count = servers === '2' ? 2 : 3;
-  return [{ servers: count, sync: sync ?? (count === 2 ? 'none' : 'required') }];
 }
 
 main(program.parse().opts<Options>()).catch((error: unknown) => {

@@ -1,7 +1,6 @@
 /** Formats the matrix results as one line per repetition and a summary table. */
 import { summarise, type Summary } from '../bench/statistics';
 import { table } from '../bench/table';
-import { gapTargetOf } from './cells';
 import { shapeName } from './cluster';
 import { violations, type Result } from './result';
 
@@ -40,7 +39,7 @@ export const summaryHead = [
 export function summaryRows(results: readonly Result[]): string[][] {
   return groups(results).map((group) => {
     const [{ cell, shape }] = group;
-    const targetMs = gapTargetOf(cell, shape);
+    const targetMs = cell.gapTargetMs;
     const gap = summarise(group.map(({ gapMs }) => gapMs));
     const back = summarise(group.flatMap(({ backMs }) => backMs ?? []));
     const sum = (valueOf: (result: Result) => number): number =>

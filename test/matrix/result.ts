@@ -34,7 +34,7 @@ export function violations(result: Result): string[] {
   const found = [
     ...problems,
     ...writers(result),
-    ...(shape.sync === 'required' && judgement.lost > 0
+    ...(shape.sync !== 'none' && judgement.lost > 0
       ? [`${judgement.lost} acknowledged writes lost despite synchronous replication`]
       : []),
     ...late(result),
@@ -49,7 +49,7 @@ export function violations(result: Result): string[] {
 function writers({ cell, shape, judgement }: Result): string[] {
   const { lateWrites, newLateWrites, durationMs, sharedTimelines } = judgement;
   // With synchronous replication, a late acknowledgement is allowed only for a replicated write.
-  const isNew = shape.sync === 'required' && newLateWrites > 0;
+  const isNew = shape.sync !== 'none' && newLateWrites > 0;
   const allowedMs = isNew ? 0 : (cell.lateMsMax ?? 0);
   const found =
     sharedTimelines.length === 0

@@ -53,8 +53,11 @@ describe('evaluating a fault matrix run', () => {
     expect(violations(result({ cell: frozen, shape: asynchronous }, long))).to.have.length(1);
   });
 
-  it('reports any lost write under synchronous replication', () => {
-    expect(violations(result({ ledger: 1 }, { lost: 1 }))).to.match(/1 acknowledged writes lost/);
+  it('reports any lost write unless replication is asynchronous', () => {
+    for (const sync of ['default', 'preferred', 'required'] as const) {
+      const lossy = result({ ledger: 1, shape: { servers: 2, sync } }, { lost: 1 });
+      expect(violations(lossy), sync).to.match(/1 acknowledged writes lost/);
+    }
     expect(violations(result({ ledger: 1, shape: asynchronous }, { lost: 1 }))).to.deep.equal([]);
   });
 
@@ -106,6 +109,7 @@ describe('matrix cells', () => {
   it('are skipped for incompatible cluster configurations', () => {
     const [lagging, full] = cellsNamed(['standby-lagging', 'data-full']) as [Cell, Cell];
     expect(shapeFor(lagging, { servers: 3, sync: 'required' })).to.equal(null);
+    expect(shapeFor(lagging, { servers: 2, sync: 'default' })).to.deep.equal(asynchronous);
     expect(shapeFor(lagging, asynchronous)).to.deep.equal(asynchronous);
     expect(shapeFor(full, asynchronous)).to.deep.include({ servers: 2, smallVolumeMb: 500 });
   });
