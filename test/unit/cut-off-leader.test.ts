@@ -40,7 +40,14 @@ describe('a leader whose primary cannot start and has no peers', () => {
       return describeForcedPromotion({ ...view, state: { ...view.state, change } });
     };
     expect(advise(false)).to.include('into a new cluster');
-    expect(advise(true)).to.match(/pgswarm promote \w+ SERVER --accept-data-loss$/);
+    expect(advise(true)).to.include('pgswarm promote');
+  });
+
+  it('names --primary-is-dead if only another operator could promote a standby', () => {
+    const advise = (hearsStandby: boolean): string =>
+      describeForcedPromotion(viewOf({ isCutOff: true, hearsStandby }));
+    expect(advise(true)).to.match(/SERVER --accept-data-loss$/);
+    expect(advise(false)).to.match(/SERVER --accept-data-loss --primary-is-dead$/);
   });
 });
 

@@ -47,7 +47,9 @@ export function describeForcedPromotion(view: ClusterView): string {
     return `. No other server has usable data. If ${name} does not recover, run: pgswarm restore ${spec.cluster} --latest`;
   }
   const command = `pgswarm promote ${spec.cluster} SERVER --accept-data-loss`;
-  return primary?.report == null
+  // An operator that reaches a standby which this one does not hear may not reach the primary.
+  return primary?.report == null ||
+    servers.every((each) => each === primary || each.report === null)
     ? `. If ${name} does not return, make sure that it is down, then run: ${command} --primary-is-dead`
     : `. If ${name} does not recover, run: ${command}`;
 }
