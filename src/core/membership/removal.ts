@@ -137,7 +137,12 @@ function findReplicationBlocker(server: ServerView, view: ClusterView): string |
   if (follower !== undefined) return `${follower.name} still streams from it`;
   if (server.spec.late !== undefined) return null;
   const streaming = listSubstitutes(server, view).filter((each) => isReceivingWal(each, view));
-  return streaming.length < countNeededStandbys(view, isAnyUpdatePending(view))
+  // A primary that has no remaining successor restarts in place, and needs no standby meanwhile.
+  const hasSuccessor = remaining.some(({ name }) => failoverPriority(name, view) > 0);
+  const isRestarting = hasSuccessor
+    ? isAnyUpdatePending(view)
+    : remaining.some((each) => isUpdatePending(each, view));
+  return streaming.length < countNeededStandbys(view, isRestarting)
     ? 'it is needed as a synchronous standby until the remaining servers are ready'
     : null;
 }

@@ -28,9 +28,8 @@ import {
   promotableStandbys,
 } from './rollout';
 import { hasDelayedReplay } from '../replication/delayed';
-import { isFailing } from '../membership/removal';
+import { isFailing, isRetiring } from '../membership/removal';
 import { isChangingNode } from '../membership/placement';
-import { getContractHandshake } from '../failover/contract';
 
 /** A running container that has not reported for less than this time may only be overloaded. */
 const BRIEF_SILENCE_MS = 60_000;
@@ -45,12 +44,11 @@ export const findUpdateBlocker = (view: ClusterView, server: string): string | n
   describeLeavingPeer(view, server);
 
 /** A stopping primary would hand over to a removed server for as long as that is a failover candidate. */
-function describeLeavingPeer({ state, servers }: ClusterView, server: string): string | null {
-  const { offer } = getContractHandshake(state);
-  if (server !== state.primary || offer === null) return null;
+function describeLeavingPeer(view: ClusterView, server: string): string | null {
+  const { state, servers } = view;
+  if (server !== state.primary) return null;
   const leaving = servers.find(
-    ({ name, isRemoved }) =>
-      isRemoved && state.contract?.peers.includes(name) === true && !offer.peers.includes(name),
+    (each) => state.contract?.peers.includes(each.name) === true && isRetiring(each, view),
   );
   return leaving === undefined
     ? null
