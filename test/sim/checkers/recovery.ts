@@ -36,14 +36,22 @@ function missingOfServers(world: World, primaryName: string): string | null {
   return null;
 }
 
-/** A standby must stream from its declared upstream, unless it is the declared primary. */
+/**
+ * A standby must stream from its declared upstream, unless it is the declared primary. If too few
+ * standbys are declared as direct ones, cascading is suspended, and all must stream from the primary.
+ */
 function missingOfTree(world: World): string | null {
   const { spec, state } = world;
+  const direct = spec.servers.filter(
+    ({ name, upstream = state?.primary }) => name !== state?.primary && upstream === state?.primary,
+  );
+  const isSuspended = direct.length < (spec.replication.synchronous?.number ?? 1);
   for (const { name, upstream } of spec.servers) {
     if (upstream === undefined || name === state?.primary || name === spec.primary) continue;
     const followed = world.postgresOf(name)?.data?.upstream?.through?.host ?? state?.primary;
-    if (followed !== upstream) {
-      return `${name} follows ${followed ?? 'no server'} instead of ${upstream}`;
+    const expected = isSuspended ? state?.primary : upstream;
+    if (followed !== expected) {
+      return `${name} follows ${followed ?? 'no server'} instead of ${expected ?? 'the primary'}`;
     }
   }
   return null;
