@@ -25,8 +25,8 @@ export interface RaftOptions {
   readonly onChange: (name: string) => void;
 }
 
-/** Swarm elections are slow: they were observed to take 10 to 20 s, and sometimes less. */
-const ELECTION_MS = { min: 2_000, max: 15_000 };
+/** Followers wait for a random 10 to 20 ticks of one second before they vote. */
+const ELECTION_MS = { min: 10_000, max: 20_000 };
 const COMMIT_MS = { min: 0.5, max: 2 };
 /** Docker times out a call that no leader accepts. */
 const GIVEN_UP_MS = { min: 500, max: 15_000 };
