@@ -485,7 +485,7 @@ function primaryTask(view: ClusterView, server: ServerView): AssignedTask {
 }
 
 const successorField = (view: ClusterView): { readonly hasSuccessor?: true } =>
-  view.spec.failover.mode === 'manual' && promotableStandbys(view).length > 0
+  assignedLeaseContract(view) === null && promotableStandbys(view).length > 0
     ? { hasSuccessor: true }
     : {};
 

@@ -89,18 +89,6 @@ export interface LeaseGrant {
    * primary's own deadline.
    */
   readonly endsAtMs: number;
-  /** The Swarm task that holds the lease; null if unknown, as for a previous leader's grants. */
-  readonly taskId: string | null;
-  /**
-   * Set if the container holding the lease is still connected, or showed activity after Swarm
-   * reported its exit. The container is then treated as running.
-   */
-  readonly isConnected?: true;
-  /**
-   * Set if the container had been unreachable for longer than the lease duration when Swarm
-   * reported its exit. Its peers may have extended the lease during that time.
-   */
-  readonly isExitLate?: true;
 }
 
 export interface ReceivedReport {

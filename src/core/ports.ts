@@ -41,8 +41,6 @@ export interface Swarm {
    * that time (on the monotonic clock) may be returned instead.
    */
   observe(cluster: string, sinceMs?: number): Promise<ObservedSwarm>;
-  /** Whether a task's container has exited. This query is very cheap. */
-  hasEnded(taskId: string): Promise<boolean>;
   apply(step: SwarmStep): Promise<void>;
   /**
    * Calls `changed` whenever a service, node, network, secret or config changes. Returns a function

@@ -197,11 +197,6 @@ export interface PrimaryLeaseStatus {
    * How many peers may be unreachable when the primary asks for a lease extension; absent means 0.
    */
   readonly maySkip?: number;
-  /**
-   * The state of lease self-renewal. The primary may renew its own lease when this is `active`. The
-   * other values are transitional.
-   */
-  readonly selfRenewal?: 'announced' | 'active' | 'revoked';
 }
 
 export interface ServerStatus {

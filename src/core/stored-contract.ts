@@ -6,8 +6,7 @@
  * `contractSkipping`, and `contract` is set to null. An older operator then assumes that the
  * primary may have no lease, and waits for the primary to confirm new settings.
  *
- * Settings that include `selfRenewal` are hidden from older operators in the same way. They need a
- * third field, because version 0.2.0 reads `contractSkipping`.
+ * `contractSelfRenewing` (0.3.0 to 0.5.0) is dropped, because such a primary was not bound by its lease.
  */
 import { maxUnreachablePeers } from './failover/contract';
 import { type LeaseContract } from './protocol';
@@ -20,25 +19,21 @@ interface StoredClusterState extends ClusterState {
    * has since been the leader.
    */
   readonly contractSkipping?: LeaseContract & { readonly leaderEpoch: number };
-  readonly contractSelfRenewing?: LeaseContract & { readonly leaderEpoch: number };
+  readonly contractSelfRenewing?: unknown;
 }
 
 export function encodeStoredLeaseContract(state: ClusterState): StoredClusterState {
   const { contract, leaderEpoch } = state;
-  if (contract?.selfRenewal !== undefined) {
-    return { ...state, contract: null, contractSelfRenewing: { leaderEpoch, ...contract } };
-  }
   return contract === null || maxUnreachablePeers(contract) === 0
     ? state
     : { ...state, contract: null, contractSkipping: { leaderEpoch, ...contract } };
 }
 
 export function decodeStoredLeaseContract({
-  contractSkipping,
-  contractSelfRenewing,
+  contractSkipping: stored,
+  contractSelfRenewing: _,
   ...state
 }: StoredClusterState): ClusterState {
-  const stored = contractSkipping ?? contractSelfRenewing;
   if (stored === undefined || state.contract !== null) return state;
   const { leaderEpoch, ...contract } = stored;
   return leaderEpoch === state.leaderEpoch ? { ...state, contract } : state;

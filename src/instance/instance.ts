@@ -114,7 +114,6 @@ export class Instance {
       ...(options.onInterruption === undefined ? {} : { onInterruption: options.onInterruption }),
       parts: () => this.#runtime.others,
       promiseLeftMs: () => this.#promiseLeftMs,
-      isSelfRenewalOver: () => this.#lease.isSelfRenewalOver,
       hasSeenReload: () => this.#runtime.postgres.hasSeenReload,
       lacksWal: () => this.#runtime.postgres.lacksWal,
       ownAddress: options.ownAddress,
@@ -383,7 +382,7 @@ export class Instance {
     return isPrimary && (task.hasSuccessor === true || (task.contract?.peers.length ?? 0) > 0);
   }
 
-  /** Whether this is a primary in manual mode for which no switchover has started. */
+  /** Whether this is a primary without a lease for which no switchover has started. */
   get #keepsRole(): boolean {
     const task = this.#state.values.assignment?.task;
     return task?.kind === 'primary' && task.hasSuccessor === true && task.isAboutToStop !== true;

@@ -162,7 +162,6 @@ export interface LocalStateOptions {
    * if it is not blocked.
    */
   readonly promiseLeftMs: () => number | null;
-  readonly isSelfRenewalOver?: () => boolean;
   /** Whether the `pending_restart` flags have been read since the last configuration reload. */
   readonly hasSeenReload: () => boolean;
   /** Whether the last start ran out of WAL before it reached a consistent state. */
@@ -434,12 +433,6 @@ export class LocalState {
     return isSame(settings, this.#values.assignment?.settings ?? null);
   }
 
-  #selfRenewal(): Pick<Report, 'isSelfRenewalOver'> {
-    const isOver =
-      this.#values.assignment?.task.kind === 'stop' && this.#options.isSelfRenewalOver?.();
-    return isOver === true ? { isSelfRenewalOver: true } : {};
-  }
-
   #address(): { readonly address?: string } {
     const subnet = this.#values.assignment?.settings.subnet;
     const address = subnet === undefined ? null : this.#options.ownAddress(subnet);
@@ -515,7 +508,6 @@ export class LocalState {
       checkpointedFor,
       taskId: this.#options.taskId,
       promiseLeftMs: this.#options.promiseLeftMs(),
-      ...this.#selfRenewal(),
       isLeaving,
       restartedFor,
       ...(isPasswordChanged === null ? {} : { isPasswordChanged }),

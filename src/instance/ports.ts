@@ -47,11 +47,7 @@ export interface PeersPort {
     maySkip: number,
   ): Promise<{
     readonly isPromised: boolean;
-    readonly refusals: readonly {
-      readonly peer: string;
-      readonly because: string;
-      readonly isSuperseded?: true;
-    }[];
+    readonly refusals: readonly { readonly peer: string; readonly because: string }[];
   }>;
 }
 

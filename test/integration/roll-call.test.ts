@@ -1,7 +1,7 @@
 /**
  * The LSN that a standby reports in a roll call must be final, and the standby must not acknowledge
- * further commits. The old primary keeps writing throughout, as it would if Swarm had wrongly
- * reported its exit.
+ * further commits. The old primary keeps writing throughout, as it would if a user had wrongly
+ * declared it dead.
  */
 import { expect } from 'chai';
 import { compareLsn, type Lsn } from '../../src/core/postgres/lsn';

@@ -3,9 +3,7 @@
  * If it has a mutant, the same scenario must then violate the mutant's invariant.
  */
 import { expect } from 'chai';
-import * as exitReport from '../../src/core/failover/exit-report';
 import * as storedPosition from '../../src/core/failover/primary-position';
-import * as containerExits from '../../src/core/memory/container-exits';
 import * as observedPosition from '../../src/core/memory/primary-position';
 import * as subscribers from '../../src/core/replication/subscribers';
 import { type Spec } from '../../src/core/spec/spec';
@@ -104,15 +102,6 @@ async function isolateWithStandby(world: World): Promise<void> {
   await world.scheduler.runFor(30_000);
 }
 
-async function exitWhileStandbyIsSilent(world: World): Promise<void> {
-  world.node('n3').freezeContainer();
-  await world.scheduler.runFor(10_000);
-  world.node('n1').container!.kill();
-  // Let the operator see the connection close, but not the replacement container.
-  await world.scheduler.runFor(100);
-  cut(world, ['control'], 'n1', null);
-}
-
 const SCENARIOS: readonly Scenario[] = [
   {
     title: 'a new operator leader rejects a standby beyond maxLag',
@@ -189,17 +178,6 @@ const SCENARIOS: readonly Scenario[] = [
       world.swarm.setTask({ ...task, state: 'failed' });
     },
     writable: 'pg1',
-    mutant: {
-      name: 'a container exit replaces the second answer',
-      invariant: 'S1',
-      install: () => {
-        const undos = [
-          replaced(containerExits, { isExitReportLate: () => false }),
-          replaced(exitReport, { isExitReportSufficient: () => true }),
-        ];
-        return () => undos.forEach((undo) => undo());
-      },
-    },
   },
   {
     title: 'the failover waits for the standby that was isolated with the failed primary',
@@ -208,13 +186,6 @@ const SCENARIOS: readonly Scenario[] = [
       await isolateWithStandby(world);
       world.node('n1').container!.kill();
     },
-    writable: null,
-  },
-  {
-    title:
-      'a reported exit does not replace an asynchronous primary that a silent peer may support',
-    spec: TRIO,
-    play: exitWhileStandbyIsSilent,
     writable: null,
   },
   {

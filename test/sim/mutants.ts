@@ -7,11 +7,9 @@ import * as assignmentModule from '../../src/core/assignment';
 import { PeerClient } from '../../src/adapters/control/peer-client';
 import { LEADERSHIP_TIMING } from '../../src/core/failover/leadership';
 import * as contractModule from '../../src/core/failover/contract';
-import * as exitReportModule from '../../src/core/failover/exit-report';
 import * as forcedPromotionModule from '../../src/core/failover/forced-promotion';
 import * as lossProofModule from '../../src/core/failover/loss-proof';
 import * as ruleOutModule from '../../src/core/failover/fencing-quorum';
-import * as endingsModule from '../../src/core/memory/container-exits';
 import * as promiseModule from '../../src/core/failover/lease-extension';
 import * as viewModule from '../../src/core/build-view';
 import * as sharedStorageModule from '../../src/core/shared-storage/shared-storage';
@@ -123,13 +121,6 @@ const heardAs = (change: (standby: StandbyReport) => StandbyReport): Undo =>
       server.asStandby === null ? server : { ...server, asStandby: change(server.asStandby) },
     ),
   }));
-
-/** Makes the operator trust every container exit that Swarm reports. */
-const believingSwarm = (): Undo =>
-  together(
-    replaced(endingsModule, { isContainerPossiblyRunning: () => false }),
-    heardAs((standby) => ({ ...standby, receiver: null })),
-  );
 
 const ANY_1: SyncReplicationSpec = { mode: 'any', number: 1, durability: 'required' };
 
@@ -290,21 +281,6 @@ export const MUTANTS: readonly Mutant[] = [
       }),
   },
   {
-    name: 'an exit that Swarm reports is believed while the server is connected',
-    invariant: 'S1',
-    faults: ['container exit falsely reported', 'server cut off from the operators'],
-    servers: 2,
-    synchronous: null,
-    ttlMs: 5_000,
-    caughtBy: 12,
-    seedsMax: 60,
-    install: () =>
-      together(
-        believingSwarm(),
-        replaced(exitReportModule, { isExitReportSufficient: () => true }),
-      ),
-  },
-  {
     name: 'the term stays the same when the primary changes',
     invariant: 'S2',
     faults: ['node killed'],
@@ -347,7 +323,10 @@ export const MUTANTS: readonly Mutant[] = [
         const { leaveUpstream: _, ...rest } = assignment;
         return rest;
       };
-      return together(believingSwarm(), replaced(assignmentModule, { findAssignment: without }));
+      return together(
+        heardAs((standby) => ({ ...standby, receiver: null })),
+        replaced(assignmentModule, { findAssignment: without }),
+      );
     },
   },
   {

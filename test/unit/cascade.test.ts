@@ -2,7 +2,6 @@
 import { expect } from 'chai';
 import { buildAssignment, collectFlushLsns } from '../../src/core/assignment';
 import { desiredLeaseContract } from '../../src/core/failover/contract';
-import { haveActiveLeaseHoldersExited } from '../../src/core/failover/primary-failure';
 import {
   RECONNECT_TIMEOUT_MS,
   updateUpstreamConnections,
@@ -266,23 +265,6 @@ describe('a cascading standby under synchronous replication', () => {
 
   it('is a failover candidate', () => {
     expect(desiredLeaseContract(view(tree))?.peers).to.deep.equal(['pg2', 'pg3']);
-  });
-
-  it('is not evidence that the primary is alive', () => {
-    const taskId = 't1';
-    const service = 'pgswarm-orders-pg1';
-    const task = { id: taskId, service, nodeId: 'id-n1', createdAt: '', error: null };
-    const swarm = {
-      ...tree.observation.swarm!,
-      tasks: [{ ...task, state: 'failed', desiredState: 'shutdown' }],
-    };
-    const grants = [{ endsAtMs: NOW_MS + 5_000, taskId }];
-    const cut = withReport(tree, 'pg2', {
-      postgres: { ...standbyOf(tree, 'pg2'), receiver: null },
-    });
-    const dead = { ...cut, observation: { ...cut.observation, swarm, grants } };
-    expect(standbyOf(dead, 'pg3').receiver).to.deep.equal({ status: 'streaming', host: 'pg2' });
-    expect(haveActiveLeaseHoldersExited(view(dead))).to.equal(true);
   });
 });
 

@@ -18,7 +18,7 @@ const observedAt = (atMs: number): Required<ClusterObservation> => ({
   },
   writeGapMs: 700,
   primaryPosition: { term: 1, lsn: '0/1' },
-  grants: [{ taskId: null, endsAtMs: atMs }],
+  grants: [{ endsAtMs: atMs }],
   streamingSinceMs: { pg2: atMs },
   feeds: {
     pg2: {

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { answersMissing, answersOffered } from '../contract/http';
 import { metricsOffered } from '../contract/metrics';
 import { recorded } from '../contract/recorded';
+import { withoutRetired } from '../contract/retired';
 import { fieldsMissing, shapesOffered } from '../contract/shapes';
 import { sentences, takenAway } from '../contract/taken-away';
 import { PREVIOUS_RELEASE } from '../support/releases';
@@ -13,7 +14,7 @@ describe(`the machine-readable output of ${version}`, () => {
     const now = shapesOffered();
     const before = Object.entries(recorded('shapes'));
     const missing = before.flatMap(([what, shape]) => fieldsMissing(what, shape, now[what] ?? {}));
-    expect(missing).to.deep.equal([]);
+    expect(withoutRetired(missing)).to.deep.equal([]);
     // The timeout is disabled because this CPU-bound test compiles most of the source.
   }).timeout(0);
 

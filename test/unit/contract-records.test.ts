@@ -8,7 +8,10 @@ for (const version of versionsSince('0.2.0')) {
   describe(`records stored by ${version}`, () => {
     const { configs, values, clusters } = storedRecords(version);
 
-    for (const [name, value] of Object.entries(values)) {
+    for (const [name, stored] of Object.entries(values)) {
+      // A lease that the primary could renew itself is read as no lease.
+      const value =
+        name === 'pgswarm.renewing.state' ? { ...(stored as object), contract: null } : stored;
       it(`keep every value of ${name} when read and written again`, async () => {
         const read = await storeOn(configs).read(name);
         expect(takenAway(value, read?.value)).to.deep.equal([]);

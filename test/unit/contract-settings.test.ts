@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { variablesIgnored } from '../contract/environment';
 import { namesOffered } from '../contract/names';
 import { recorded } from '../contract/recorded';
+import { withoutRetired } from '../contract/retired';
 import { fieldsOffered, fieldsRefused, specsRead } from '../contract/spec';
 import { sentences, takenAway } from '../contract/taken-away';
 import { PREVIOUS_RELEASE } from '../support/releases';
@@ -24,6 +25,7 @@ describe(`the configuration of ${version}`, () => {
 
   it('keeps all names', () => {
     const lost = takenAway(recorded('names'), namesOffered(version));
-    expect(sentences(lost, 'users depend on this name, so it must not change')).to.deep.equal([]);
+    const advice = 'users depend on this name, so it must not change';
+    expect(withoutRetired(sentences(lost, advice))).to.deep.equal([]);
   });
 });

@@ -2,7 +2,6 @@
 import { expect } from 'chai';
 import { formatDataLossHistory, summarizeDataLoss } from '../../src/cli/text/data-loss-text';
 import { isDataLoss } from '../../src/core/failover/data-loss';
-import { isExitReportSufficient } from '../../src/core/failover/exit-report';
 import { upgradeStoredRecord } from '../../src/core/earlier-records';
 import {
   proveLosslessPromotion,
@@ -144,14 +143,14 @@ describe('the data loss of a failover', () => {
   it('is not ruled out by synchronous replication if SQL has lowered a default', () => {
     const set = { number: 1, names: ['pg2'] };
     const state = { ...pair.state!, sync: { wanted: set, guaranteed: set, barrier: null } };
-    const evidence = (server: string, mode: string): readonly unknown[] => {
+    const evidence = (server: string, mode: string): LosslessFailoverProof | null => {
       const view = buildClusterView(withReport(pair, server, { commitDefaults: [mode] }), state);
       const candidate = { server: view.servers[1]!, receivedLsn: LSN, priority: 100 };
-      return [proveLosslessPromotion(view, candidate), isExitReportSufficient(view)];
+      return proveLosslessPromotion(view, candidate);
     };
-    expect(evidence('pg1', 'remote_apply')).to.deep.equal(['synchronous', true]);
-    expect(evidence('pg1', 'local')).to.deep.equal([null, false]);
-    expect(evidence('pg2', 'off')).to.deep.equal([null, false]);
+    expect(evidence('pg1', 'remote_apply')).to.equal('synchronous');
+    expect(evidence('pg1', 'local')).to.equal(null);
+    expect(evidence('pg2', 'off')).to.equal(null);
   });
 
   it('takes the WAL of another standby as a lower bound, and counts it once', () => {

@@ -3,7 +3,6 @@ import { expect } from 'chai';
 import { findAssignment } from '../../src/core/assignment';
 import { decide } from '../../src/core/decide';
 import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
-import { isExitReportLate } from '../../src/core/memory/container-exits';
 import { advancePrimaryPosition } from '../../src/core/memory/primary-position';
 import { formatLsn, type Lsn } from '../../src/core/postgres/lsn';
 import { type PrimaryReport, type Report, type StandbyReport } from '../../src/core/protocol';
@@ -172,20 +171,6 @@ describe('the stored standbys that subscribers wait for', () => {
   it('do not block the subscribers of a paused cluster', () => {
     const paused = withState(disconnected, { paused: { since: pair.now, by: 'test' } });
     expect(taskIn(paused)).to.deep.include({ subscribersAwait: [] });
-  });
-});
-
-describe('a container exit', () => {
-  it('is late if Swarm reports it more than one lease after the last heartbeat', () => {
-    const reports = { pg1: { report: { ...reportOf('pg1'), taskId: 'a' }, seenAtMs: 1000 } };
-    const isLateAt = (endedAtMs: number): boolean =>
-      isExitReportLate(
-        { a: { endedAtMs, isMistaken: false } },
-        { taskId: 'a', endsAtMs: 4000 },
-        { reports, swarm: null },
-        5000,
-      );
-    expect([6000, 6001].map(isLateAt)).to.deep.equal([false, true]);
   });
 });
 

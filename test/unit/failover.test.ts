@@ -56,8 +56,8 @@ const granted = (situation: ClusterSnapshot, grants: readonly LeaseGrant[]): Clu
 const restarting = (servers: readonly string[]): Partial<ClusterState> => ({
   restart: { id: 'r', servers, rollout: { because: 'x', primary: 'last' } },
 });
-const LEASED: readonly LeaseGrant[] = [{ taskId: 't1', endsAtMs: NOW_MS + 4000 }];
-const OVER: readonly LeaseGrant[] = [{ taskId: 't1', endsAtMs: NOW_MS - 1 }];
+const LEASED: readonly LeaseGrant[] = [{ endsAtMs: NOW_MS + 4000 }];
+const OVER: readonly LeaseGrant[] = [{ endsAtMs: NOW_MS - 1 }];
 
 const trio = granted(withReport(running(automatic), 'pg1', { taskId: 't1' }), LEASED);
 const REQUIRED = { mode: 'any', number: 1, durability: 'required' } as const;
@@ -223,34 +223,17 @@ const CASES: readonly Case[] = [
     rule: 'failover-begin',
   },
   {
-    name: 'expired lease, but the primary may renew it',
-    situation: withState(lost, { contract: { ...trio.state!.contract!, selfRenewal: 'active' } }),
-    rule: 'failover-needs-proof',
-  },
-  {
-    name: 'the primary renews its own lease although there are three managers',
-    situation: confirming(
-      withState(trio, { contract: { ...trio.state!.contract!, selfRenewal: 'active' } }),
-    ),
-    rule: 'contract-self-renewal',
-  },
-  {
     name: 'expired lease and an unreachable peer',
     situation: withReport(lost, 'pg3', null),
     rule: 'failover-in-doubt',
     because: /requires a response from pg3\./,
   },
   {
-    name: "expired lease and an unreachable peer, but the primary's container has exited",
-    situation: withReport(withSwarm(lost, { tasks: [task('failed')] }), 'pg3', null),
-    rule: 'failover-in-doubt',
-  },
-  {
     name: "expired lease and an unreachable peer, but a synchronous primary's container has exited",
     situation: withState(withReport(withSwarm(lost, { tasks: [task('failed')] }), 'pg3', null), {
       sync: { ...sync, guaranteed: { number: 1, names: ['pg2'] } },
     }),
-    rule: 'failover-begin',
+    rule: 'failover-in-doubt',
   },
   {
     name: 'promotion requested while a peer is unreachable',
@@ -295,46 +278,6 @@ const CASES: readonly Case[] = [
   {
     name: 'container exit reported before the lease expires',
     situation: withSwarm(silent, { tasks: [task('failed')] }),
-    rule: 'failover-begin',
-    because: /container exited/,
-  },
-  {
-    name: 'container exit reported, but the primary is still connected',
-    situation: granted(withSwarm(silent, { tasks: [task('failed')] }), [
-      { ...LEASED[0]!, isConnected: true },
-    ]),
-    rule: 'primary-silent',
-  },
-  {
-    name: 'container exit reported, but a standby is still streaming',
-    situation: withSwarm(streaming(silent, 'pg3'), { tasks: [task('failed')] }),
-    rule: 'primary-silent',
-  },
-  {
-    name: 'container exit reported and lease expired, although a standby appears to stream',
-    situation: granted(withSwarm(streaming(silent, 'pg3'), { tasks: [task('failed')] }), OVER),
-    rule: 'failover-begin',
-    because: /lease expired/,
-  },
-  {
-    name: 'container still shutting down',
-    situation: withSwarm(silent, { tasks: [task('running')] }),
-    rule: 'primary-silent',
-  },
-  {
-    name: 'container exited, but another container may hold a lease',
-    situation: granted(withSwarm(silent, { tasks: [task('failed')] }), [
-      ...LEASED,
-      { taskId: null, endsAtMs: NOW_MS + 1000 },
-    ]),
-    rule: 'primary-silent',
-  },
-  {
-    name: 'container exited and its replacement is reporting',
-    situation: withReport(withSwarm(trio, { tasks: [task('failed')] }), 'pg1', {
-      taskId: 't2',
-      postgres: { state: 'starting', recoveryBytes: null },
-    }),
     rule: 'primary-silent',
   },
   {
@@ -410,13 +353,14 @@ const CASES: readonly Case[] = [
     rule: 'primary-silent',
   },
   {
-    name: 'no standby is reporting',
-    situation: withReport(
-      withReport(withSwarm(silent, { tasks: [task('failed')] }), 'pg2', null),
-      'pg3',
-      null,
-    ),
+    name: 'no standby is eligible',
+    situation: withState(lost, { fenced: ['pg2', 'pg3'] }),
     rule: 'failover-impossible',
+  },
+  {
+    name: 'no standby is reporting',
+    situation: withReport(withReport(lost, 'pg2', null), 'pg3', null),
+    rule: 'failover-in-doubt',
   },
 
   // ── the roll call ──
@@ -443,12 +387,6 @@ const CASES: readonly Case[] = [
     name: 'a standby is unreachable, but the primary needs every promise',
     situation: needingAll(later(withReport(answered, 'pg3', null))),
     rule: 'failover-promote',
-  },
-  {
-    name: "a standby is unreachable, but the primary's container has exited",
-    situation: withSwarm(later(withReport(answered, 'pg3', null)), { tasks: [task('failed')] }),
-    rule: 'failover-await',
-    because: /may still be accepting writes.*requires a response from pg3/,
   },
   {
     name: 'a standby is unreachable, but a user confirms that the primary is dead',

@@ -28,7 +28,7 @@ function leaderOf(situation: ClusterSnapshot, isCertain = true) {
   const answers = new HeartbeatHandler({
     ...{ cluster: 'orders', memory, clock, log: createLogger({ silent: true }) },
     ...{ areWritesConfirmed: () => isCertain, leadingLeftMs: () => 60_000 },
-    ...{ onSignificantReport: () => undefined, onDisconnect: () => undefined },
+    ...{ onSignificantReport: () => undefined },
   });
   const ask = (server: string, bootId = bootOf(server)) =>
     answers.changedAssignment({ server, bootId, digest: 'what it was told before' });
@@ -77,10 +77,15 @@ describe('the response to an assignment watch', () => {
     const news = ask('pg2');
     expect(news!.assignment.task.kind).to.equal('primary');
     expect(news!.leaseMs).to.equal(TTL_MS);
-    const { taskId } = reportOf(situation, 'pg2');
-    expect(
-      memory.current.leases.find((lease) => lease.taskId === taskId)?.endsAtMs,
-    ).to.be.greaterThan(TTL_MS);
+    expect(memory.current.leases[0]?.endsAtMs).to.be.greaterThan(TTL_MS);
+  });
+
+  it('never shortens a lease that was granted earlier', () => {
+    const { ask, memory } = lead(handedOver());
+    memory.applyEvent({ kind: 'taken-over', leasesForMs: 10 * TTL_MS });
+    const { leases } = memory.current;
+    expect(ask('pg2')!.leaseMs).to.equal(TTL_MS);
+    expect(memory.current.leases).to.deep.equal(leases);
   });
 
   it('includes no lease while a write by the leader may be in flight', () => {
@@ -93,12 +98,13 @@ describe('the response to an assignment watch', () => {
 
   it('is empty if the server has restarted or already has the assignment', () => {
     const { answers, ask, bootOf, memory } = lead(pair);
+    const { leases } = memory.current;
     expect(ask('pg2', 'another boot')).to.equal(null);
     const told = ask('pg2')!;
     const digest = assignmentDigest(told.assignment);
     expect(answers.changedAssignment({ server: 'pg2', bootId: bootOf('pg2'), digest })).to.equal(
       null,
     );
-    expect(memory.current.leases.filter(({ taskId }) => taskId !== null)).to.deep.equal([]);
+    expect(memory.current.leases).to.equal(leases);
   });
 });

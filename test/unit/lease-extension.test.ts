@@ -82,8 +82,7 @@ describe('a lease extension', () => {
   for (const { because, self, asked } of refused) {
     it(`is refused: ${because}`, () => {
       const answer = answerLeaseExtensionRequest({ ...request, ...asked }, { ...standby, ...self });
-      const superseded = because.includes('already in term') ? { isSuperseded: true } : {};
-      expect(answer).to.deep.equal({ promised: false, because, ...superseded });
+      expect(answer).to.deep.equal({ promised: false, because });
     });
   }
 

@@ -353,7 +353,7 @@ describe('cluster metrics', () => {
 });
 
 function withLease(situation: ClusterSnapshot): ClusterSnapshot {
-  const grants = [{ endsAtMs: NOW_MS + 3000, taskId: null }];
+  const grants = [{ endsAtMs: NOW_MS + 3000 }];
   const contract = { ttlMs: 5000, peers: ['pg2'] };
   const observation = { ...situation.observation, grants };
   return withState({ ...situation, observation }, { contract });

@@ -165,7 +165,7 @@ describe('the table of conflicts', () => {
       withReport(running({ failover, servers: idle.record.spec.servers }), 'pg1', null),
     );
     const lease = {
-      grants: [{ taskId: 't1', endsAtMs: NOW_MS - 1 }],
+      grants: [{ endsAtMs: NOW_MS - 1 }],
       obeyingSinceMs: NOW_MS - 60_000,
     };
     const failed = { ...silent, observation: { ...silent.observation, ...lease } };

@@ -43,7 +43,6 @@ describe('an operator with multiple clusters', () => {
           return Promise.resolve({ ...pairOf(cluster).swarm, seenAtMs: performance.now() });
         },
         apply: () => applied,
-        hasEnded: () => Promise.resolve(false),
         watch: () => () => undefined,
       },
       clock: { monotonicMs: () => performance.now(), now: () => new Date() },

@@ -32,7 +32,7 @@ class Leader {
       for (const { report } of Object.values(pair.observation.reports)) {
         this.note({ kind: 'report', report: { ...report, sequence } });
       }
-      const observation = buildObservation(this.memory, this.#nowMs);
+      const observation = buildObservation(this.memory);
       const situation = { ...pair, record, observation, nowMs: this.#nowMs };
       this.recorder.recordDecision(this.memory, decide(situation), situation);
     }

@@ -4,20 +4,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { runCli } from '../../src/cli/main';
+import { buildAssignment } from '../../src/core/assignment';
 import { decide } from '../../src/core/decide';
 import { type NodeDiagnostics } from '../../src/core/doctor/diagnostics';
 import { checkCriticalNodes } from '../../src/core/doctor/managers';
-import { isLeaseExpired } from '../../src/core/failover/primary-failure';
 import { SWARM_LEADERSHIP_TRANSFER_LABEL } from '../../src/core/failover/swarm-lead';
 import { isPairOnOnlyManagers } from '../../src/core/failover/two-managers';
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { buildClusterView } from '../../src/core/build-view';
 import { computeReliabilityEstimates } from '../../src/core/spec/expectations';
-import {
-  decodeStoredLeaseContract,
-  encodeStoredLeaseContract,
-} from '../../src/core/stored-contract';
-import { beginFailover } from '../../src/core/transitions/roles';
+import { decodeStoredLeaseContract } from '../../src/core/stored-contract';
 import { findCriticalNodes, plannedLayout } from '../../src/core/what-if/quorum-loss';
 import { buildQuorumWarning } from '../../src/core/what-if/quorum-warning';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
@@ -35,9 +31,7 @@ const nodesWith = (managers: string) =>
     isManager: managers.includes(node.hostname),
   }));
 const settledWith = (managers: string, cluster = pair): ClusterSnapshot =>
-  settle(withReport(withSwarm(cluster, { nodes: nodesWith(managers) }), 'pg1', { workers: [] }))
-    .situation;
-const stageOf = ({ state }: ClusterSnapshot) => state?.contract?.selfRenewal;
+  settle(withSwarm(cluster, { nodes: nodesWith(managers) })).situation;
 
 async function cli(cluster: ClusterSnapshot, ...args: string[]): Promise<string> {
   const output = recordingOutput();
@@ -82,74 +76,63 @@ describe('isPairOnOnlyManagers', () => {
   });
 });
 
-describe('self-renewal of the lease', () => {
-  it('is used only if both servers of a pair run on the two managers', () => {
-    const layouts = ['n1', 'n2', 'n3', 'n1 n2', 'n1 n3', 'n2 n3', 'n1 n2 n3'];
-    expect(layouts.filter((each) => stageOf(settledWith(each)) === 'active')).to.deep.equal([
-      'n1 n2',
-    ]);
-    expect(stageOf(settledWith('n1 n2', running({ failover, servers })))).to.equal(undefined);
+describe('a pair on the only two managers', () => {
+  const cluster = settledWith('n1 n2');
+
+  it('has no lease, and regains it with a third manager', () => {
+    expect(cluster.state!.contract).to.equal(null);
+    expect(settledWith('n1 n2 n3', cluster).state!.contract).to.deep.equal(pair.state!.contract);
   });
 
-  it('is not offered to an older server', async () => {
-    const older = settle(withSwarm(pair, { nodes: nodesWith('n1 n2') })).situation;
-    expect(stageOf(older)).to.equal(undefined);
-    expect(await cli(older, 'status'))
-      .to.include('If n2 fails, writes stop')
-      .and.include('0.3.0');
+  it('is not offered a lease while the Swarm is unknown', () => {
+    const { observation, nowMs } = cluster;
+    for (const swarm of [null, { ...observation.swarm!, seenAtMs: nowMs - 120_000 }]) {
+      expect(decide({ ...cluster, observation: { ...observation, swarm } }).steps).to.deep.equal(
+        [],
+      );
+    }
   });
 
-  it('is stored so that an older operator does not rely on the lease', () => {
-    const state = settledWith('n1 n2').state!;
-    const stored = encodeStoredLeaseContract(state);
-    expect(stored).to.include({ contract: null }).and.not.have.property('contractSkipping');
-    expect(decodeStoredLeaseContract(stored)).to.deep.equal(state);
-    expect(decodeStoredLeaseContract({ ...stored, leaderEpoch: 9 }).contract).to.equal(null);
+  it('lets its primary request a switchover before it shuts down', () => {
+    const view = buildClusterView(cluster, cluster.state!);
+    expect(buildAssignment(view, view.primary!).task).to.include({ hasSuccessor: true });
+  });
+
+  it('does not rely on a lease that an earlier version let the primary renew', () => {
+    const state = cluster.state!;
+    for (const selfRenewal of ['announced', 'active', 'revoked']) {
+      const contractSelfRenewing = {
+        ...pair.state!.contract,
+        leaderEpoch: state.leaderEpoch,
+        selfRenewal,
+      };
+      expect(decodeStoredLeaseContract({ ...state, contractSelfRenewing })).to.deep.equal(state);
+    }
   });
 
   it('leaves the replacement of an unreachable primary to the user', () => {
-    const cluster = settledWith('n1 n2');
-    const { pg1: _, ...reports } = cluster.observation.reports;
-    const decision = decide({ ...cluster, observation: { ...cluster.observation, reports } });
-    expect(decision.rule).to.equal('failover-needs-proof');
+    const decision = decide(withReport(cluster, 'pg1', null));
+    expect(decision.steps).to.deep.equal([]);
     expect(decision.because).to.include('--primary-is-dead');
   });
 
-  it('lets the lease expire only after a confirmation during the current failover', () => {
-    const cluster = settledWith('n1 n2');
-    const state = beginFailover(cluster.state!, {
-      generation: 1,
-      at: cluster.now,
-      reason: 'test',
-      harmless: null,
-      knownLsn: null,
-    });
-    const isExpired = (rollCall: string, fields: { isSelfRenewalOver?: true }): boolean => {
-      const obeys = {
-        leaderEpoch: 1,
-        term: state.term,
-        task: 'stop',
-        contract: null,
-        rollCall,
-      } as const;
-      return isLeaseExpired(
-        buildClusterView(withReport(cluster, 'pg1', { obeys, ...fields }), state),
-      );
-    };
-    expect(isExpired(state.change!.id, {})).to.equal(false);
-    expect(isExpired('earlier', { isSelfRenewalOver: true })).to.equal(false);
-    expect(isExpired(state.change!.id, { isSelfRenewalOver: true })).to.equal(true);
+  it('is described as having no automatic failover', async () => {
+    expect(await cli(cluster, 'why', 'orders')).to.include("the Swarm's only two managers");
+    expect(await cli(cluster, 'status'))
+      .to.include('no standby can be promoted to replace pg1')
+      .and.not.include('has not confirmed');
+    expect(await cli(cluster, 'simulate', 'orders', '--lose', 'pg1')).to.include(
+      '--primary-is-dead',
+    );
   });
 });
 
 describe('the predictions for a small Swarm', () => {
-  it('promise no limit on loss or downtime that depends on the expiry of a self-renewed lease', () => {
-    const estimates = (managers: string) =>
-      computeReliabilityEstimates(pairSpec, null, plannedLayout(pairSpec, nodesWith(managers)));
-    const { loss, caveat } = estimates('n1 n2');
-    expect(loss.because).to.include('keeps accepting writes').and.not.include('plus up to');
-    expect(caveat).to.include('the server remains the primary');
-    expect(estimates('n1 n2 n3').loss.because).to.include('plus up to 4.9s of commits');
+  it('promise no automatic failover for a pair on the only two managers', () => {
+    const layout = plannedLayout(pairSpec, nodesWith('n1 n2'));
+    const { loss, caveat } = computeReliabilityEstimates(pairSpec, null, layout);
+    expect(loss.because).to.include('requires user confirmation');
+    expect(caveat).to.include('only in a switchover or on request');
   });
 
   it('include only the failover times that the Swarm can deliver', () => {

@@ -41,7 +41,6 @@ describe('an operator takeover', () => {
           observe: () =>
             Promise.resolve({ ...pair.observation.swarm!, seenAtMs: performance.now() }),
           apply: () => Promise.resolve(),
-          hasEnded: () => Promise.resolve(false),
           watch: () => () => undefined,
         },
         clock: { monotonicMs: () => performance.now(), now: () => new Date() },

@@ -64,21 +64,6 @@ const withManagers = (situation: ClusterSnapshot, managers: readonly string[]): 
     })),
   });
 
-/** Adds the primary's Swarm task, so that Swarm can report the exit of its container. */
-const withTask = (situation: ClusterSnapshot): ClusterSnapshot =>
-  withReport(
-    withSwarm(situation, {
-      tasks: [
-        {
-          ...{ id: 't1', service: 'pgswarm-orders-pg1', nodeId: 'id-n1', createdAt: '' },
-          ...{ state: 'running', desiredState: 'running', error: null },
-        },
-      ],
-    }),
-    'pg1',
-    { taskId: 't1' },
-  );
-
 const swarmLedBy = (situation: ClusterSnapshot, leader: string): ClusterSnapshot =>
   withSwarm(situation, {
     nodes: situation.observation.swarm!.nodes.map((node): ObservedNode => ({
@@ -125,7 +110,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'the primary and standby containers, with the exit confirmed by Swarm',
-    in: withTask(trio),
+    in: trio,
     lose: 'pg1,pg2',
     outcome: 'waits',
     because: /requires a response from pg2/,
@@ -233,10 +218,10 @@ const rows: readonly Row[] = [
   },
   {
     name: 'the primary and a standby that may have the only copy of a commit',
-    in: withTask(synchronous('required')),
+    in: synchronous('required'),
     lose: 'pg1,pg2',
     outcome: 'waits',
-    because: /failover requires a response from .* \(no usable WAL position from pg2/,
+    because: /failover requires a response from pg2.*--accept-data-loss/,
   },
 ];
 

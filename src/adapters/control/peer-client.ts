@@ -42,7 +42,6 @@ import { type SigningKeys } from './signing';
 export interface LeaseExtensionRefusal {
   readonly peer: string;
   readonly because: string;
-  readonly isSuperseded?: true;
 }
 
 export interface LeaseExtensionRoundResult {
@@ -142,8 +141,7 @@ export class PeerClient {
         const answer = await this.#sendRequest({ ...request, to: peer });
         if (answer.promised) promised += 1;
         else {
-          const { promised: _, ...refusal } = answer;
-          refusals.push({ peer, ...refusal });
+          refusals.push({ peer, because: answer.because });
         }
         const isPromised = promised >= needed;
         if (isPromised || refusals.length > maySkip) {

@@ -11,7 +11,7 @@ import {
   type ObservedSwarm,
   type ObservedTask,
 } from '../../core/observation';
-import { ABANDONED_TASK, isTerminalTaskState } from '../../core/swarm/tasks';
+import { ABANDONED_TASK } from '../../core/swarm/tasks';
 import { type Docker } from './docker';
 import { type SwarmSnapshotLookup } from './batched-observer';
 import { JOINS_NETWORKS_LABEL } from '../../core/swarm/joined-networks';
@@ -24,12 +24,6 @@ export async function observeSwarm(
   nowMs: () => number,
 ): Promise<ObservedSwarm> {
   return buildSnapshot(await querySwarm(docker, `${CLUSTER_LABEL}=${cluster}`, nowMs));
-}
-
-/** Whether the task has exited, as reported by its node. */
-export async function hasTaskExited(docker: Docker, taskId: string): Promise<boolean> {
-  const task = (await docker.get(`/tasks/${encodeURIComponent(taskId)}`)) as TaskResponse;
-  return isTerminalTaskState(task.Status.State);
 }
 
 /**

@@ -4,7 +4,7 @@ import { type RegistryAuthLookup } from '../registry-secrets';
 import { applySwarmStep, type SecretValueProvider } from './apply';
 import { type Docker } from './docker';
 import { watchSwarmEvents } from './events';
-import { hasTaskExited, observeAllClusters, observeSwarm } from './observe';
+import { observeAllClusters, observeSwarm } from './observe';
 import { BatchedSwarmObserver } from './batched-observer';
 
 export function createSwarmAdapter(
@@ -21,7 +21,6 @@ export function createSwarmAdapter(
   });
   return {
     observe: (cluster, sinceMs) => observer.observe(cluster, sinceMs),
-    hasEnded: (taskId) => hasTaskExited(docker, taskId),
     apply: (step) => applySwarmStep(docker, step, valueOf, authFor),
     watch: (changed) => watchSwarmEvents(docker, changed),
   };

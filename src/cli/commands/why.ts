@@ -2,6 +2,7 @@
  * `pgswarm why`: explains whether each server can be promoted, and what the operator is currently
  * doing.
  */
+import { hasAutomaticFailover, PAIR_CAVEAT } from '../../core/failover/two-managers';
 import { evaluateFailoverCandidates } from '../../core/failover/candidates';
 import { decide } from '../../core/decide';
 import { formatDuration } from '../../core/spec/quantities';
@@ -97,10 +98,12 @@ function failoverLines(loaded: LoadedCluster, { paint }: CliOutput): readonly st
   ];
 }
 
-function describeMissingLease({ spec, state }: LoadedCluster['view'], primary: string): string {
+function describeMissingLease(view: LoadedCluster['view'], primary: string): string {
+  const { spec, state } = view;
   if (spec.failover.mode === 'manual') {
     return `Automatic failover is disabled (failover.mode is manual). To fail over, run: pgswarm promote ${spec.cluster} SERVER`;
   }
+  if (!hasAutomaticFailover(view)) return `Automatic failover is ${PAIR_CAVEAT}.`;
   return state.contract === null
     ? `Automatic failover is not available yet: ${primary} has not acknowledged its lease.`
     : `${primary} needs no lease, because no standby could replace it.`;
@@ -110,11 +113,6 @@ function describeMissingLease({ spec, state }: LoadedCluster['view'], primary: s
 function leaseLines({ view, status: { lease } }: LoadedCluster): readonly string[] {
   const primary = view.state.primary ?? 'the primary';
   if (lease === null) return [describeMissingLease(view, primary)];
-  if (lease.selfRenewal !== undefined) {
-    return [
-      `${primary} may renew its own lease, so it keeps running without an operator or a standby. Failover requires proof that ${primary} has stopped.`,
-    ];
-  }
   const left = `${((lease.leftMs ?? 0) / 1000).toFixed(1)} s`;
   if (view.primary?.asPrimary == null) {
     const hasExpired = lease.leftMs === null || lease.leftMs === 0;

@@ -14,6 +14,7 @@ import { isInSyncSet } from '../replication/sync';
 import { isRetiring } from '../membership/removal';
 import { type ClusterState, type ContractHandshake } from '../state';
 import { failoverPriority } from './priority';
+import { hasAutomaticFailover } from './two-managers';
 
 /** A server that has not reported for this long is removed from `LeaseContract.peers`. */
 const PEER_REPORT_TIMEOUT_MS = 60_000;
@@ -39,8 +40,7 @@ const isAnyPromotable = (servers: readonly string[], view: ClusterView): boolean
 /** Returns the lease contract that the spec requires, or null if the primary needs no lease. */
 export function desiredLeaseContract(view: ClusterView): LeaseContract | null {
   const peers = view.servers.filter((server) => isPeer(server, view)).map(({ name }) => name);
-  const wanted = buildContract(view, peers, view.primary);
-  return wanted === null ? null : withSelfRenewal(view.state.contract?.selfRenewal, wanted);
+  return buildContract(view, peers, view.primary);
 }
 
 /**
@@ -85,11 +85,10 @@ export function combineContracts(
   offer: LeaseContract | null,
 ): LeaseContract | null {
   if (offer === null || recorded === null) return offer ?? recorded;
-  const assigned = withMaySkip(
-    Math.min(maxUnreachablePeers(recorded), maxUnreachablePeers(offer)),
-    { ttlMs: Math.min(recorded.ttlMs, offer.ttlMs), peers: union(recorded.peers, offer.peers) },
-  );
-  return withSelfRenewal(recorded.selfRenewal, assigned);
+  return withMaySkip(Math.min(maxUnreachablePeers(recorded), maxUnreachablePeers(offer)), {
+    ttlMs: Math.min(recorded.ttlMs, offer.ttlMs),
+    peers: union(recorded.peers, offer.peers),
+  });
 }
 
 /**
@@ -107,8 +106,7 @@ export function restrictLeaseContract(view: ClusterView): LeaseContract | null {
   // For the same reason, a peer that is being exchanged stays until its replacement is recorded.
   const peers = recorded.peers.filter((name) => wanted.peers.includes(name));
   if (toSkip < skipped || (skipped > 0 && peers.length <= skipped)) return { ...recorded, ttlMs };
-  const narrowed = withMaySkip(peers.length > toSkip ? toSkip : skipped, { ttlMs, peers });
-  return withSelfRenewal(recorded.selfRenewal, narrowed);
+  return withMaySkip(peers.length > toSkip ? toSkip : skipped, { ttlMs, peers });
 }
 
 /**
@@ -137,8 +135,8 @@ function buildContract(
   peers: readonly string[],
   primary: ServerView | null,
 ): LeaseContract | null {
-  const { mode, ttlMs } = view.spec.failover;
-  if (mode === 'manual') return null;
+  const { ttlMs } = view.spec.failover;
+  if (!hasAutomaticFailover(view, primary?.name)) return null;
   if (!isAnyPromotable(peers, view)) return { ttlMs, peers: [] };
   const nodeOf = (name: string): string | null => view.state.volumes[name]?.nodeId ?? null;
   const optional = countOptionalPeers(peers, primary?.name ?? '', nodeOf);
@@ -161,15 +159,6 @@ export function countOptionalPeers(
   const remote = peers.filter((name) => nodeOf(name) === null || nodeOf(name) !== nodeOf(primary));
   return remote.length > 1 ? 1 : 0;
 }
-
-/**
- * Returns the lease contract with `selfRenewal` set to the given stage. That field must come last,
- * because contracts are compared as JSON strings.
- */
-export const withSelfRenewal = (
-  selfRenewal: LeaseContract['selfRenewal'],
-  { selfRenewal: _, ...contract }: LeaseContract,
-): LeaseContract => (selfRenewal === undefined ? contract : { ...contract, selfRenewal });
 
 const withMaySkip = (maySkip: number, contract: LeaseContract): LeaseContract =>
   maySkip === 0 ? contract : { ...contract, maySkip };

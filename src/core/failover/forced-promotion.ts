@@ -81,12 +81,6 @@ function formatDeadPrimaryCommand(view: ClusterView): string {
 export const describeSplitBrainRisk = (view: ClusterView, missing: string): string =>
   `${view.state.primary ?? ''} may still be accepting writes because standbys can extend its lease, so failover requires a response from ${missing}. If you are sure that ${view.state.primary ?? ''} is down, run: ${formatDeadPrimaryCommand(view)}`;
 
-/**
- * Explains that failover is blocked because the unreachable primary may be renewing its own lease.
- */
-export const describeSelfRenewalRisk = (view: ClusterView): string =>
-  `${view.state.primary ?? ''} may still be accepting writes, because it was allowed to renew its own lease on a Swarm with two managers. If it does not return, make sure that it is down, then run: ${formatDeadPrimaryCommand(view)}`;
-
 const OUTAGE_MS = 30_000;
 
 /** Whether the primary has been silent or failing for longer than a restart takes, and no failover rule applies. */

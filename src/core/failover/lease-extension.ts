@@ -36,9 +36,7 @@ export function answerLeaseExtensionRequest(
   self: LeaseExtensionContext,
 ): LeaseExtensionResponse {
   const because = reasonToRefuse(request, self);
-  if (because === null) return { promised: true };
-  const isSuperseded = request.cluster === self.cluster && self.term > request.term;
-  return { promised: false, because, ...(isSuperseded ? { isSuperseded } : {}) };
+  return because === null ? { promised: true } : { promised: false, because };
 }
 
 function reasonToRefuse(

@@ -3,22 +3,18 @@
  * or not reporting.
  */
 import { CATALOG_LOCKED, isLockTableFull } from '../activity/logins';
-import { isExitReportSufficient } from './exit-report';
 import { evaluateFailoverCandidates } from './candidates';
-import { maxUnreachablePeers } from './contract';
 import { isFencingQuorumReachable, getCurrentFencingQuorum } from './fencing-quorum';
 import { type Report } from '../protocol';
 import { isRestoring } from '../restore/task';
-import { type LeaseGrant } from '../observation';
 import { type ServerView, type ClusterView } from '../situation';
 import { type ClusterState, type RoleChange } from '../state';
 import { nextServerToRestart } from '../restarts/order';
-import { isTaskTerminated } from '../swarm/tasks';
 import { isPromotionOverdue, isUnpromoted } from './pending-promotion';
 import { LEADER_DISCOVERY_TIMEOUT_MS } from './timing';
 import { describeDiskFault, findDiskFault } from '../servers/disk-health';
 import { findDiskFailoverBlocker } from './disk-failure';
-import { hasEndedSelfRenewal, isSelfRenewalPossible } from './self-renewal';
+import { hasAutomaticFailover } from './two-managers';
 
 /**
  * A primary that keeps reporting but cannot accept writes is replaced after this long, provided
@@ -35,59 +31,9 @@ const RECOVERY_BYTES_PER_MS = 50 * 1024;
  */
 const ACCEPTABLE_RECOVERY_MS = 3_000;
 
-/**
- * Whether all leases have expired. A lease never expires earlier on the operator than it does on
- * the primary. A primary that may renew its own lease must also be known to have stopped doing so.
- */
+/** A lease never expires earlier on the operator than it does on the primary. */
 export const isLeaseExpired = (view: ClusterView): boolean =>
-  view.situation.observation.grants.every(({ endsAtMs }) => view.nowMs >= endsAtMs) &&
-  isLeaseSelfRenewalRuledOut(view);
-
-export const isLeaseSelfRenewalRuledOut = (view: ClusterView): boolean =>
-  !isSelfRenewalPossible(view.state.contract) ||
-  hasEndedSelfRenewal(view) ||
-  haveAllLeaseHoldersExited(view);
-
-/**
- * Whether at least one lease is still valid and Swarm reports that every container with a valid
- * lease has exited. No process survives its container, because the kernel kills a PID namespace
- * when its first process exits (pid_namespaces(7)). If a connection to the container is still open,
- * Swarm's report must be wrong, and the failover has to wait for the lease to expire.
- */
-export function haveActiveLeaseHoldersExited(view: ClusterView): boolean {
-  const { swarm, situation, nowMs } = view;
-  const running = situation.observation.grants.filter(({ endsAtMs }) => nowMs < endsAtMs);
-  const areGone = running.every(
-    ({ taskId, isConnected }) => isConnected !== true && isTaskTerminated(swarm, taskId),
-  );
-  return (
-    running.length > 0 && areGone && !hasDirectStandby(view) && isLeaseSelfRenewalRuledOut(view)
-  );
-}
-
-/**
- * Whether every container that held a lease in this term has exited, including those whose lease
- * has expired. If so, the primary has stopped even if its peers extended its lease.
- *
- * An exit that Swarm reported late (see `isExitLate`) is not sufficient if the primary may skip a
- * peer. An unreachable peer could have later commits or still be extending the lease.
- */
-export function haveAllLeaseHoldersExited(view: ClusterView): boolean {
-  if (!isExitReportSufficient(view)) return false;
-  const { grants } = view.situation.observation;
-  const maySkipPeer = maxUnreachablePeers(view.state.contract) > 0;
-  if (maySkipPeer && grants.some(({ isExitLate }) => isExitLate === true)) return false;
-  const isGone = ({ taskId, isConnected }: LeaseGrant): boolean =>
-    isConnected !== true && isTaskTerminated(view.swarm, taskId);
-  return grants.length > 0 && grants.every(isGone) && !hasDirectStandby(view);
-}
-
-/** Whether any standby streams directly from the primary. Cascading standbys do not count. */
-const hasDirectStandby = ({ servers }: ClusterView): boolean =>
-  servers.some(
-    ({ asStandby, report }) =>
-      asStandby?.receiver?.status === 'streaming' && asStandby.receiver.host !== report?.follows,
-  );
+  view.situation.observation.grants.every(({ endsAtMs }) => view.nowMs >= endsAtMs);
 
 /** Why a primary is considered failed. */
 export interface PrimaryFailure extends Pick<RoleChange, 'cause'> {
@@ -99,7 +45,7 @@ const USER_REQUESTED: PrimaryFailure = { reason: 'a user requested a different p
 
 /** Returns the failure that requires replacing the current primary, or null if there is none. */
 export function detectPrimaryFailure(view: ClusterView): PrimaryFailure | null {
-  const { state, spec, primary } = view;
+  const { state, primary } = view;
   if (primary === null || state.change?.phase === 'electing') return null;
   // A primary that the user has fenced is replaced only on request.
   if (state.fenced.includes(primary.name)) return isFailoverRequested(view) ? USER_REQUESTED : null;
@@ -113,8 +59,8 @@ export function detectPrimaryFailure(view: ClusterView): PrimaryFailure | null {
   }
   const takeoverFailure = detectFailedTakeover(view, primary);
   if (takeoverFailure !== null) return takeoverFailure;
-  // Even in manual mode, a switchover is taken back if its target cannot run and has accepted no write.
-  if (spec.failover.mode === 'manual') {
+  // Even without a lease, a switchover is taken back if its target cannot run and has accepted no write.
+  if (!hasAutomaticFailover(view)) {
     return isUnpromoted(view) ? detectUnusablePrimary(view, primary) : null;
   }
   const reason = detectUnreachablePrimary(view, primary);
@@ -178,10 +124,7 @@ function isFailoverRequested(view: ClusterView): boolean {
   if (request.primaryIsDead || isFenceConfirmed(view)) return true;
   // The election stops a primary that still reports.
   if (request.acceptsLoss && view.primary?.report != null) return true;
-  return (
-    haveActiveLeaseHoldersExited(view) ||
-    (contract !== null && isLeaseExpired(view) && canRuleOutPrimary(view))
-  );
+  return contract !== null && isLeaseExpired(view) && isFencingQuorumReachable(view);
 }
 
 /** A role change stops the primary, which must not be mistaken for a failure. */
@@ -195,24 +138,16 @@ function isFenceConfirmed({ primary, state }: ClusterView): boolean {
   return hasStopInstruction && postgres?.state === 'stopped';
 }
 
-function detectUnreachablePrimary(
-  view: ClusterView,
-  { lastSeenMs, report }: ServerView,
-): string | null {
-  const { spec, state, nowMs, swarm } = view;
-  const { delayMs } = spec.failover;
-  // If a replacement container is reporting, the exit of the previous one is irrelevant.
-  const isBack = report !== null && !isTaskTerminated(swarm, report.taskId);
-  if (!isBack && haveActiveLeaseHoldersExited(view)) {
-    return nowMs - (lastSeenMs ?? 0) >= delayMs ? 'its container exited' : null;
-  }
+function detectUnreachablePrimary(view: ClusterView, { report }: ServerView): string | null {
+  const { spec, state, nowMs } = view;
   if (report !== null || state.contract === null || !isLeaseExpired(view)) return null;
   if (isSilenceInconclusive(view)) return null;
   if (nowMs - view.situation.observation.leadingSinceMs < LEADER_DISCOVERY_TIMEOUT_MS) return null;
   const endMs = Math.max(...view.situation.observation.grants.map(({ endsAtMs }) => endsAtMs));
   // Peers can extend the primary's lease without an operator leader, so expiry alone is not
   // sufficient.
-  return nowMs >= endMs + delayMs && isRuledOut(view) ? 'its lease expired' : null;
+  const isDue = nowMs >= endMs + spec.failover.delayMs;
+  return isDue && getCurrentFencingQuorum(view).isMet ? 'its lease expired' : null;
 }
 
 /**
@@ -228,14 +163,6 @@ function isSilenceInconclusive(view: ClusterView): boolean {
 export const isPrimaryNodeDown = ({ swarm, primary }: ClusterView): boolean =>
   swarm?.nodes.some(({ id, state }) => id === primary?.nodeId && state === 'down') === true;
 
-/** Whether it is certain that the primary's peers have not extended its lease. */
-const isRuledOut = (view: ClusterView): boolean =>
-  haveAllLeaseHoldersExited(view) || getCurrentFencingQuorum(view).isMet;
-
-/** Whether querying the peers could prove that they have not extended the primary's lease. */
-const canRuleOutPrimary = (view: ClusterView): boolean =>
-  haveAllLeaseHoldersExited(view) || isFencingQuorumReachable(view);
-
 /**
  * Lists the peers that the failover is still waiting for, or returns null if there are none. These
  * peers must confirm that they have not extended the unreachable primary's lease.
@@ -248,7 +175,7 @@ export function describeUnconfirmedPeers(view: ClusterView): string | null {
   }
   if (nowMs - situation.observation.leadingSinceMs < LEADER_DISCOVERY_TIMEOUT_MS) return null;
   if (state.request?.primaryIsDead === true || state.contract.peers.length === 0) return null;
-  if (state.fenced.includes(primary.name) || isRuledOut(view)) return null;
+  if (state.fenced.includes(primary.name)) return null;
   return getCurrentFencingQuorum(view).missing || null;
 }
 

@@ -9,10 +9,11 @@ import {
 import { evaluateFailoverCandidates } from './candidates';
 import { isFencingQuorumReachable } from './fencing-quorum';
 import { failoverPriority } from './priority';
+import { hasAutomaticFailover } from './two-managers';
 
 export function describeUnavailableFailover(view: ClusterView): string | null {
-  const { spec, state, primary, servers } = view;
-  if (spec.failover.mode === 'manual' || primary?.asPrimary == null || state.change !== null) {
+  const { state, primary, servers } = view;
+  if (!hasAutomaticFailover(view) || primary?.asPrimary == null || state.change !== null) {
     return null;
   }
   const isExpected = servers.some(

@@ -1,6 +1,5 @@
 /** Judges from the servers' reports how far an upgrade or its undo has come, and whether it has failed. */
 import { initialLeaseContract } from '../failover/contract';
-import { haveAllLeaseHoldersExited } from '../failover/primary-failure';
 import { findUpgradeBlocker, listCompleteStandbys, needsUpdate } from './readiness';
 import { formatSeconds } from './status';
 import { type MajorUpgradePhase, type MajorUpgradeTask, type UpgradeAttempt } from './types';
@@ -176,9 +175,7 @@ const mayBeCopying = (server: ServerView, view: ClusterView): boolean =>
 /** Whether the new version can no longer acknowledge commits. */
 export function hasNewVersionStopped({ undo }: StartedTask, view: ClusterView): boolean {
   const report = view.primary?.report ?? null;
-  if (view.primary === null || report === null) {
-    return undo?.primaryIsDead === true || haveAllLeaseHoldersExited(view);
-  }
+  if (view.primary === null || report === null) return undo?.primaryIsDead === true;
   // A server whose disk hangs keeps reporting, but PostgreSQL never finishes stopping.
   if (undo?.primaryIsDead === true && hasPersistentDiskFault(view.primary)) return true;
   const isStopped = report.postgres.state === 'stopped' || 'hasExited' in report.postgres;

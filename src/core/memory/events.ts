@@ -22,20 +22,8 @@ export type ClusterCacheEvent =
   | { readonly kind: 'report'; readonly report: Report }
   /** A server sent a report that this operator cannot interpret. The previous report is kept. */
   | { readonly kind: 'report-refused'; readonly report: Report }
-  /**
-   * A lease was granted to a container. `isPrimary` is true if PostgreSQL is running as a primary
-   * in that container.
-   */
-  | {
-      readonly kind: 'lease';
-      readonly taskId: string | null;
-      readonly leaseMs: number;
-      readonly isPrimary: boolean;
-    }
+  | { readonly kind: 'lease'; readonly leaseMs: number }
   /** The primary was told to stop. */
   | { readonly kind: 'stop-ordered' }
-  /** The boot IDs of the instance managers that have an open long-poll request. */
-  | { readonly kind: 'connected'; readonly bootIds: readonly string[] }
-  | { readonly kind: 'hung-up'; readonly bootId: string }
   | { readonly kind: 'service-updated'; readonly server: string }
   | { readonly kind: 'volumes-removed'; readonly server: string };

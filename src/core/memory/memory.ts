@@ -17,16 +17,8 @@ import {
   EMPTY_ARCHIVE_REPLAY_TARGETS,
   type ArchiveReplayTargets,
 } from './archive-replay-targets';
-import {
-  isExitReportLate,
-  recordContainerExit,
-  isContainerPossiblyRunning,
-  type InstanceConnections,
-  type ContainerExits,
-} from './container-exits';
 import { type ClusterCacheEvent } from './events';
 import { updateUpstreamConnections, type UpstreamConnections } from './upstream-connections';
-import { recordLeaseGrant, assumeOutstandingLease, type LeaseTrackingState } from './leases';
 import { advancePrimaryPosition } from './primary-position';
 import {
   EMPTY_TRACKED_REPORTS,
@@ -79,9 +71,7 @@ export interface ClusterCacheState {
    */
   readonly feeds?: UpstreamConnections;
   readonly archive: ArchiveReplayTargets;
-  readonly leases: LeaseTrackingState;
-  readonly contacts: InstanceConnections;
-  readonly endings: ContainerExits;
+  readonly leases: readonly LeaseGrant[];
   readonly updates: Readonly<Record<string, ServiceUpdateRecord>>;
   readonly volumes: TrackedVolumes;
   readonly isCutOff?: boolean;
@@ -101,8 +91,6 @@ export const createEmptyClusterCache = (nowMs: number): ClusterCacheState => ({
   feeds: {},
   archive: EMPTY_ARCHIVE_REPLAY_TARGETS,
   leases: [],
-  contacts: { connected: [], hungUpAtMs: {} },
-  endings: {},
   updates: {},
   volumes: EMPTY_TRACKED_VOLUMES,
 });
@@ -113,20 +101,11 @@ export function applyCacheEvent(
   event: ClusterCacheEvent,
   nowMs: number,
 ): ClusterCacheState {
-  const after = dispatchEvent(memory, event, nowMs);
-  return after === memory ? memory : withContainerExits(after, nowMs);
-}
-
-function dispatchEvent(
-  memory: ClusterCacheState,
-  event: ClusterCacheEvent,
-  nowMs: number,
-): ClusterCacheState {
   switch (event.kind) {
     case 'records':
       return applyRecords({ ...memory, record: event.record, state: event.state }, nowMs);
     case 'taken-over': {
-      const leases = assumeOutstandingLease(event.leasesForMs, nowMs);
+      const leases = [{ endsAtMs: nowMs + event.leasesForMs }];
       return { ...memory, leases, term: memory.state?.term ?? 0 };
     }
     case 'swarm':
@@ -137,22 +116,21 @@ function dispatchEvent(
       return applyReport(memory, event.report, nowMs);
     case 'report-refused':
       return { ...memory, reports: recordReportSequence(memory.reports, event.report) };
-    case 'lease':
-      return { ...memory, leases: recordLeaseGrant(memory.leases, event, nowMs) };
+    case 'lease': {
+      const endsAtMs = Math.max(lastLeaseExpiryMs(memory), nowMs + event.leaseMs);
+      return { ...memory, leases: [{ endsAtMs }] };
+    }
     case 'stop-ordered':
       return { ...memory, gap: recordWriteDowntimeStart(memory.gap, nowMs) };
-    case 'connected':
-      return { ...memory, contacts: { ...memory.contacts, connected: event.bootIds } };
-    case 'hung-up': {
-      const hungUpAtMs = { ...memory.contacts.hungUpAtMs, [event.bootId]: nowMs };
-      return { ...memory, contacts: { ...memory.contacts, hungUpAtMs } };
-    }
     case 'service-updated': {
       const bootId = memory.reports.newest[event.server]?.report.bootId ?? null;
       return { ...memory, updates: { ...memory.updates, [event.server]: { atMs: nowMs, bootId } } };
     }
     case 'volumes-removed':
       return { ...memory, volumes: markVolumesRemoved(memory.volumes, event.server) };
+    // Recordings of earlier versions contain other events.
+    default:
+      return memory;
   }
 }
 
@@ -214,36 +192,19 @@ function newTerm(
   nowMs: number,
 ): Partial<Pick<ClusterCacheState, 'term' | 'leases'>> {
   if (term === null || state === null || state.term === term) return {};
-  return { term: state.term, leases: assumeOutstandingLease(state.contract?.ttlMs ?? 0, nowMs) };
-}
-
-const reportsAndSwarm = ({
-  reports,
-  swarm,
-}: ClusterCacheState): Pick<ClusterObservation, 'reports' | 'swarm'> => ({
-  reports: reports.newest,
-  swarm,
-});
-
-function withContainerExits(memory: ClusterCacheState, nowMs: number): ClusterCacheState {
-  const observed = reportsAndSwarm(memory);
-  const endings = memory.leases.reduce(
-    (all, { taskId }) =>
-      taskId === null ? all : recordContainerExit(all, taskId, observed, memory.contacts, nowMs),
-    memory.endings,
-  );
-  return endings === memory.endings ? memory : { ...memory, endings };
+  return { term: state.term, leases: [{ endsAtMs: nowMs + (state.contract?.ttlMs ?? 0) }] };
 }
 
 /** Builds the observation that is passed to `decide` from the operator's in-memory state. */
-export function buildObservation(memory: ClusterCacheState, nowMs: number): ClusterObservation {
+export function buildObservation(memory: ClusterCacheState): ClusterObservation {
   const { gap, archive, volumes } = memory;
   return {
-    ...reportsAndSwarm(memory),
+    reports: memory.reports.newest,
+    swarm: memory.swarm,
     ...phaseTimes(memory),
     ...(memory.request == null ? {} : { requestSinceMs: memory.request.sinceMs }),
     writeGapMs: gap.answeredMs ?? gap.measuredMs,
-    grants: currentGrants(withContainerExits(memory, nowMs), nowMs),
+    grants: memory.leases,
     ...(memory.primaryPosition == null ? {} : { primaryPosition: memory.primaryPosition }),
     acceptedAtMs: gap.acceptedAtMs,
     obeyingSinceMs: gap.obeying?.sinceMs ?? null,
@@ -267,28 +228,6 @@ const phaseTimes = ({
   phaseSinceMs: phase?.sinceMs ?? null,
   ...(phase?.progressedAtMs === undefined ? {} : { phaseProgressedAtMs: phase.progressedAtMs }),
 });
-
-const currentGrants = (memory: ClusterCacheState, nowMs: number): readonly LeaseGrant[] =>
-  memory.leases.map((grant) => {
-    const { taskId } = grant;
-    if (taskId === null) return grant;
-    const isAlive = isContainerPossiblyRunning(
-      memory.endings,
-      taskId,
-      reportsAndSwarm(memory),
-      memory.contacts,
-      nowMs,
-    );
-    if (isAlive) return { ...grant, isConnected: true };
-    const ttlMs = memory.state?.contract?.ttlMs ?? 0;
-    const isLate = isExitReportLate(
-      memory.endings,
-      { ...grant, taskId },
-      reportsAndSwarm(memory),
-      ttlMs,
-    );
-    return isLate ? { ...grant, isExitLate: true } : grant;
-  });
 
 /** Returns the time by which all granted leases will have expired. */
 export const lastLeaseExpiryMs = ({ leases }: ClusterCacheState): number =>

@@ -61,7 +61,7 @@ function replayDecision(
   const { record, state } = memory;
   if (record === null) return [];
   const { given, atMs: nowMs } = recorded;
-  const observation = buildObservation(memory, nowMs);
+  const observation = buildObservation(memory);
   const { rule, because, steps } = decide({ ...given, record, state, nowMs, observation });
   return [{ recorded, rule, because, steps: steps.length }];
 }

@@ -130,7 +130,7 @@ export type AssignedTask =
       readonly checkpointFor: string | null;
       /** Set if PostgreSQL will be stopped after the CHECKPOINT requested by `checkpointFor`. */
       readonly isAboutToStop?: true;
-      /** The lease settings, or null if no lease is required (`failover.mode: manual`). */
+      /** The lease settings, or null if no lease is required. */
       readonly contract: LeaseContract | null;
       /** Set if there is no lease, and thus no list of peers, but a standby could take over in a switchover. */
       readonly hasSuccessor?: true;
@@ -259,11 +259,6 @@ export interface LeaseContract {
    * How many peers may be unreachable when the primary asks for a lease extension; absent means 0.
    */
   readonly maySkip?: number;
-  /**
-   * The stage of lease self-renewal. The primary renews its own lease only in the `active` stage,
-   * but the operator assumes that it may do so in any stage. See `failover/self-renewal.ts`.
-   */
-  readonly selfRenewal?: 'announced' | 'active' | 'revoked';
   /** In assignments and reports, how often the contract has changed in this term; absent means 0. */
   readonly revision?: number;
 }

@@ -21,13 +21,7 @@ export interface LeaseExtensionRequest {
 }
 
 export type LeaseExtensionResponse =
-  | { readonly promised: true }
-  | {
-      readonly promised: false;
-      readonly because: string;
-      /** The peer knows of a later term. Versions before 0.3.0 omit this field. */
-      readonly isSuperseded?: true;
-    };
+  { readonly promised: true } | { readonly promised: false; readonly because: string };
 
 /** The response from an operator that is not the leader. */
 export interface NotLeaderResponse {

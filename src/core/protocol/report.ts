@@ -61,8 +61,6 @@ export interface Report {
    * after starting up.
    */
   readonly promiseLeftMs: number | null;
-  /** Set once the primary has been told to stop and its last self-renewed lease has expired. */
-  readonly isSelfRenewalOver?: true;
   /** Whether Swarm is stopping the container. A primary requests a switchover before it stops. */
   readonly isLeaving: boolean;
   /** The ID of the last completed restart request. */

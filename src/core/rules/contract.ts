@@ -5,20 +5,19 @@
  * provide.
  */
 import {
+  combineContracts,
   getContractHandshake,
   isLeaseContractAcknowledged,
   isSameLeaseContract,
   restrictLeaseContract,
   maxUnreachablePeers,
   desiredLeaseContract,
-  withSelfRenewal,
 } from '../failover/contract';
 import { type LeaseContract } from '../protocol';
 import { type ClusterView } from '../situation';
 import { type PromotionRequest } from '../state';
 import { recordLeaseContract, clearPromotionForceFlags } from '../transitions/roles';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
-import { nextSelfRenewalStage } from '../failover/self-renewal';
 import { formatCount } from '../plural';
 
 function describeContract(contract: LeaseContract | null): string {
@@ -30,14 +29,6 @@ function describeContract(contract: LeaseContract | null): string {
       : `; lease extensions tolerate ${formatCount(skipped, 'unreachable standby')}`;
   return `${contract.ttlMs / 1000} s lease; failover candidates: ${contract.peers.join(', ') || 'none'}${without}`;
 }
-
-const SELF_RENEWAL_STEPS = {
-  announced:
-    'allow a failover only after the primary is confirmed to have stopped (the Swarm has two managers)',
-  active: 'allow the primary to renew its own lease',
-  revoked: 'tell the primary to stop renewing its own lease',
-  absent: 'allow a failover when the lease expires',
-};
 
 const isSettled = ({ state }: ClusterView): boolean =>
   state.primary !== null && state.change === null;
@@ -67,6 +58,14 @@ function findStaleForcedPromotion({
   return isOver ? request : null;
 }
 
+/**
+ * A lease that is no longer wanted stays assigned until the next write. `--force-new-cluster` can
+ * discard the last write, and the record would then rely on a lease that the primary has dropped.
+ */
+const offerAfterNarrowing = (view: ClusterView): LeaseContract | null =>
+  desiredLeaseContract(view) ??
+  combineContracts(view.state.contract, getContractHandshake(view.state).offer);
+
 export const leaseContractRules: readonly Rule[] = [
   rule<PromotionRequest>({
     id: 'promotion-terms-over',
@@ -93,7 +92,7 @@ export const leaseContractRules: readonly Rule[] = [
     },
     because: ({ next }) => `the failover settings have changed (${describeContract(next)})`,
     steps: ({ next }, view) =>
-      buildStateUpdateSteps(recordLeaseContract(view.state, next, desiredLeaseContract(view)), {
+      buildStateUpdateSteps(recordLeaseContract(view.state, next, offerAfterNarrowing(view)), {
         summary: `update the failover settings (${describeContract(next)})`,
         message: `failover settings updated (${describeContract(next)})`,
       }),
@@ -138,29 +137,5 @@ export const leaseContractRules: readonly Rule[] = [
         summary: `enable automatic failover (${describeContract(next)})`,
         message: `${view.state.primary ?? ''} confirmed the failover settings (${describeContract(next)})`,
       }),
-  }),
-  rule<LeaseContract>({
-    id: 'contract-self-renewal',
-    section: 'contract',
-    about:
-      "Allows the primary to renew its own lease if losing a standby's node would otherwise stop it on a Swarm with two managers. Revokes the permission when it is no longer needed.",
-    when: (view) => {
-      const { contract } = view.state;
-      if (!isSettled(view) || contract === null) return null;
-      const stage = nextSelfRenewalStage(view, contract);
-      const isDue = stage !== contract.selfRenewal && isLeaseContractAcknowledged(view);
-      return isDue ? withSelfRenewal(stage, contract) : null;
-    },
-    because: ({ selfRenewal }, { state }) =>
-      selfRenewal === 'announced' || selfRenewal === 'active'
-        ? `the Swarm has two managers, and losing the other manager would stop ${state.primary ?? ''}`
-        : `${state.primary ?? ''} no longer needs to renew its own lease`,
-    steps: (next, view) => {
-      const summary = SELF_RENEWAL_STEPS[next.selfRenewal ?? 'absent'];
-      return buildStateUpdateSteps(recordLeaseContract(view.state, next), {
-        summary,
-        message: `failover settings updated: ${summary}`,
-      });
-    },
   }),
 ];

@@ -15,17 +15,12 @@ import {
   type FailoverCandidate,
 } from '../failover/candidate-wal';
 import { getElectionFencingQuorum } from '../failover/fencing-quorum';
-import { isExitReportSufficient } from '../failover/exit-report';
-import {
-  describeForcedPromotion,
-  describeSelfRenewalRisk,
-  describeSplitBrainRisk,
-} from '../failover/forced-promotion';
+import { describeForcedPromotion, describeSplitBrainRisk } from '../failover/forced-promotion';
 import { type ControlData } from '../protocol';
 import { formatMissingSlotsWarning } from '../replication/subscribers';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { type RoleChange } from '../state';
-import { hasReportGracePeriodElapsed, type ClusterView } from '../situation';
+import { type ClusterView } from '../situation';
 import { beginFailover, restartFailoverElection, abortFailover } from '../transitions/roles';
 import {
   findRoleChangeInPhase,
@@ -36,10 +31,7 @@ import {
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import {
   describeUnconfirmedPeers,
-  haveAllLeaseHoldersExited,
-  haveActiveLeaseHoldersExited,
   isLeaseExpired,
-  isLeaseSelfRenewalRuledOut,
   detectPrimaryFailure,
   type PrimaryFailure,
 } from '../failover/primary-failure';
@@ -58,9 +50,6 @@ function fencingEvidence(view: ClusterView, found: ActiveRoleChange | null): str
   const old = primary ?? '';
   if (found !== null && findConfirmedShutdownReport(found.from, found.change) !== null) {
     return `${old} has stopped`;
-  }
-  if (haveActiveLeaseHoldersExited(view) && isExitReportSufficient(view)) {
-    return `the container for ${old} has exited`;
   }
   if (contract !== null && isLeaseExpired(view)) return `the lease held by ${old} has expired`;
   return request?.primaryIsDead === true ? `${request.by} confirmed that ${old} is dead` : null;
@@ -81,8 +70,7 @@ function describeMissingPeers(found: Election, view: ClusterView): string {
     contract === null ||
     (contract.peers.length === 0 && usesSharedStorage(view)) ||
     request?.primaryIsDead === true ||
-    findConfirmedShutdownReport(found.from, found.change) !== null ||
-    haveAllLeaseHoldersExited(view);
+    findConfirmedShutdownReport(found.from, found.change) !== null;
   return isProven ? '' : getElectionFencingQuorum(found.change.id, view).missing;
 }
 
@@ -324,8 +312,7 @@ export const failoverRules: readonly Rule[] = [
       const advice =
         found.phaseAgeMs > 2 * view.spec.failover.ttlMs ? describeForcedPromotion(view) : '';
       if (change.harmless === null) {
-        if (isSelfRenewingOutOfReach(view)) return describeSelfRenewalRisk(view);
-        return `${change.from} may still be accepting writes: its lease has not expired, and its shutdown has not been confirmed${advice}`;
+        return `${change.from} may still be accepting writes: ${view.state.contract === null ? 'it needs no lease' : 'its lease has not expired'}, and its shutdown has not been confirmed${advice}`;
       }
       const damage = describeDamageWait(found, view);
       if (damage !== null) return `waiting briefly for ${change.from} to return, because ${damage}`;
@@ -369,21 +356,7 @@ export const failoverRules: readonly Rule[] = [
     because: (missing, view) => describeSplitBrainRisk(view, missing),
     condition: { type: 'Ready', reason: 'PrimaryUnknown' },
   }),
-  rule<true>({
-    id: 'failover-needs-proof',
-    section: 'failover',
-    about:
-      'The primary is unreachable and may be renewing its own lease. Failover waits until it is known to have stopped or a user confirms that it is down.',
-    when: (view) => (view.state.change === null && isSelfRenewingOutOfReach(view) ? true : null),
-    because: (_, view) => describeSelfRenewalRisk(view),
-    condition: { type: 'Ready', reason: 'PrimaryUnknown' },
-  }),
 ];
-
-const isSelfRenewingOutOfReach = (view: ClusterView): boolean =>
-  view.primary?.report === null &&
-  hasReportGracePeriodElapsed(view) &&
-  !isLeaseSelfRenewalRuledOut(view);
 
 const describeOldPrimary = (found: Election, view: ClusterView): string =>
   isOldPrimaryFenced(found, view)

@@ -7,7 +7,7 @@ import { DEFAULT_FAILOVER_PRIORITY } from '../failover/priority';
 import { hasDelayedReplay } from '../replication/delayed';
 import { LEADERSHIP_TIMING } from '../failover/leadership';
 import { computeLeaseTimings } from '../failover/lease';
-import { isSelfRenewalPossible } from '../failover/self-renewal';
+import { PAIR_CAVEAT } from '../failover/two-managers';
 import { HEARTBEAT_INTERVAL_MS } from '../protocol';
 import { formatDuration, formatSize, parseSize } from './quantities';
 import { SLOW_CANDIDATE_TIMEOUT_MS } from '../failover/timing';
@@ -72,8 +72,6 @@ export interface DiskSpaceEstimate {
 
 export type DurationRange = Omit<DowntimeEstimate, 'fault'>;
 
-/** The measured time from a container's exit until Swarm reports it to the operator. */
-const EXIT_DETECTION_DURATION = { bestMs: 400, typicalMs: 700 };
 /** The measured time from querying the standbys to the first commit on the new primary. */
 export const PROMOTION_DURATION: DurationRange = { bestMs: 0, typicalMs: 300, worstMs: 500 };
 /**
@@ -107,17 +105,20 @@ export function computeReliabilityEstimates(
   layout: ClusterLayout | null = null,
 ): ReliabilityEstimates {
   const successors = successorsOf(spec);
-  const isAutomatic = spec.failover.mode === 'automatic' && successors.length > 0;
+  const isAutomatic =
+    spec.failover.mode === 'automatic' &&
+    successors.length > 0 &&
+    layout?.isPairOnOnlyManagers !== true;
   const hasCandidateOnOtherNode = successors.some(
     ({ node }) => !isSameNode(node, primaryOf(spec)?.node),
   );
   const outages = isAutomatic ? outagesOf(spec, hasCandidateOnOtherNode) : [];
   const quorum = layout === null ? null : buildQuorumWarning(layout);
   return {
-    outages: outages.filter(({ fault }) => canFailOver(fault, spec, layout)),
-    caveat: caveatOf(spec, successors, hasCandidateOnOtherNode) ?? quorumCaveat(spec, layout),
+    outages: outages.filter(({ fault }) => canFailOver(fault, layout)),
+    caveat: caveatOf(spec, successors, hasCandidateOnOtherNode) ?? quorumCaveat(layout),
     ...(quorum === null ? {} : { quorum }),
-    loss: estimateLoss(spec, isAutomatic, layout),
+    loss: estimateLoss(spec, isAutomatic),
     wal: estimateWalSpace(spec, dataVolumeBytes),
     archive: estimateArchiveSpace(spec),
   };
@@ -125,33 +126,20 @@ export function computeReliabilityEstimates(
 
 // ── time ─────────────────────────────────────────────────────────────────────────────────────
 
-function canFailOver(fault: FailureScenario, spec: Spec, layout: ClusterLayout | null): boolean {
-  if (layout === null) return true;
-  if (fault === 'container') {
-    return !renewsOwnLease(layout) || areAllCommitsSynchronous(spec);
-  }
+function canFailOver(fault: FailureScenario, layout: ClusterLayout | null): boolean {
+  if (layout === null || fault === 'container') return true;
   return (
-    quorumCaveat(spec, layout) === null &&
-    (fault === 'node' || !lacksManagerFaultTolerance(layout.nodes))
+    quorumCaveat(layout) === null && (fault === 'node' || !lacksManagerFaultTolerance(layout.nodes))
   );
 }
 
-const areAllCommitsSynchronous = (spec: Spec): boolean =>
-  spec.replication.synchronous !== null && describeAsyncCommitRisk(spec) === null;
-
-function quorumCaveat(spec: Spec, layout: ClusterLayout | null): string | null {
+function quorumCaveat(layout: ClusterLayout | null): string | null {
   if (layout === null) return null;
+  if (layout.isPairOnOnlyManagers) return PAIR_CAVEAT;
   const node = findPrimaryNode(layout);
   if (node === undefined || !isNeededForQuorum(node, layout.nodes)) return null;
-  const caveat = `not possible if node ${node.hostname} fails, because the Swarm would lose quorum`;
-  if (!renewsOwnLease(layout)) return caveat;
-  return areAllCommitsSynchronous(spec)
-    ? `${caveat}. If the container exits, the failover waits until Swarm reports the exit, even beyond the worst-case time`
-    : `${caveat}. If the container exits, Swarm restarts it, and the server remains the primary`;
+  return `not possible if node ${node.hostname} fails, because the Swarm would lose quorum`;
 }
-
-const renewsOwnLease = (layout: ClusterLayout | null): boolean =>
-  isSelfRenewalPossible(layout?.contract ?? null);
 
 const primaryOf = ({ servers, primary }: Spec): ServerSpec | undefined =>
   servers.find(({ name }) => name === primary);
@@ -180,7 +168,7 @@ function outagesOf(spec: Spec, hasCandidateOnOtherNode: boolean): readonly Downt
 }
 
 const RANGES: Readonly<Record<FailureScenario, (spec: Spec) => DurationRange>> = {
-  container: containerEnded,
+  container: nodeLost,
   node: nodeLost,
   operatorLeader: operatorLeaderLost,
   swarmLeader: swarmLeaderLost,
@@ -193,7 +181,7 @@ export const estimateDowntime = (spec: Spec, fault: FailureScenario): DowntimeEs
 });
 
 /**
- * Estimates the downtime when the primary's node fails. Failover must wait for the primary's lease
+ * Estimates the downtime when the primary or its node fails. Failover must wait for the lease
  * to expire, and the lease was last renewed at most one heartbeat before the failure. In the worst
  * case, the operator also times out waiting for a better candidate.
  *
@@ -211,21 +199,6 @@ function nodeLost({ failover, sharedStorage }: Spec): DurationRange {
     typicalMs: Math.min(ttlMs, leaseMs - renewIntervalMs / 2) + laterMs - HEARTBEAT_INTERVAL_MS / 2,
     worstMs: ttlMs + laterMs + SLOW_CANDIDATE_TIMEOUT_MS,
   });
-}
-
-/**
- * Estimates the downtime when the primary's container exits. The failover waits for the lease
- * to expire if Swarm does not report the exit, or if the primary can commit without a standby.
- */
-function containerEnded(spec: Spec): DurationRange {
-  if (!areAllCommitsSynchronous(spec)) return nodeLost(spec);
-  const { failover } = spec;
-  const detectionMs = (ms: number): number => Math.max(ms, failover.delayMs);
-  return {
-    bestMs: detectionMs(EXIT_DETECTION_DURATION.bestMs) + PROMOTION_DURATION.bestMs,
-    typicalMs: detectionMs(EXIT_DETECTION_DURATION.typicalMs) + PROMOTION_DURATION.typicalMs,
-    worstMs: nodeLost(spec).worstMs,
-  };
 }
 
 /**
@@ -289,16 +262,12 @@ export function describeSharedStorageDataLoss(spec: Spec): string {
   return `${usual}. If the primary's machine freezes or its storage hangs until the lease expires, any commits that the primary acknowledges after resuming are silently lost`;
 }
 
-function estimateLoss(
-  spec: Spec,
-  isAutomatic: boolean,
-  layout: ClusterLayout | null,
-): DataLossEstimate {
+function estimateLoss(spec: Spec, isAutomatic: boolean): DataLossEstimate {
   if (spec.sharedStorage !== undefined) {
     return { bytesMax: null, because: describeSharedStorageDataLoss(spec) };
   }
   const { synchronous } = spec.replication;
-  const asynchronousLoss = lossOfAsynchronous(spec, isAutomatic, layout);
+  const asynchronousLoss = lossOfAsynchronous(spec, isAutomatic);
   if (synchronous === null) return asynchronousLoss;
   const { number, durability } = synchronous;
   const awaited = pluralize(number, 'a standby', `${number} standbys`);
@@ -319,19 +288,13 @@ function estimateLoss(
       };
 }
 
-function lossOfAsynchronous(
-  { failover }: Spec,
-  isAutomatic: boolean,
-  layout: ClusterLayout | null,
-): DataLossEstimate {
+function lossOfAsynchronous({ failover }: Spec, isAutomatic: boolean): DataLossEstimate {
   if (!isAutomatic) {
     return { bytesMax: 0, because: 'a failover that would lose data requires user confirmation' };
   }
   const partitionWindow = formatDuration(computeLeaseTimings(failover.ttlMs).exitDeadlineMs);
   const known = `up to ${formatSize(failover.lagBytesMax)} of WAL (failover.maxLag)`;
-  const because = renewsOwnLease(layout)
-    ? `${known}. An isolated primary keeps accepting writes on this Swarm, and a manual failover loses all of them`
-    : `${known}, plus up to ${partitionWindow} of commits if a network partition isolates the primary`;
+  const because = `${known}, plus up to ${partitionWindow} of commits if a network partition isolates the primary`;
   return { bytesMax: null, because };
 }
 

@@ -4,12 +4,7 @@
  * test checks that the manual matches its predictions.
  */
 import { countOptionalPeers, maxUnreachablePeers } from '../failover/contract';
-import {
-  needsSelfRenewal,
-  supportsSelfRenewal,
-  type ServerPlacement,
-} from '../failover/self-renewal';
-import { listManagers } from '../failover/two-managers';
+import { isPairOnOnlyManagers, listManagers } from '../failover/two-managers';
 import { type ObservedNode } from '../observation';
 import { type LeaseContract, type SyncStandbySet } from '../protocol';
 import { hasDelayedReplay } from '../replication/delayed';
@@ -29,7 +24,12 @@ export interface WriteRequirements {
   readonly sync: SyncStandbySet | null;
 }
 
-export type ClusterLayout = ServerPlacement & WriteRequirements;
+export interface ClusterLayout extends WriteRequirements {
+  readonly nodes: readonly ObservedNode[];
+  readonly servers: readonly { readonly name: string; readonly nodeId: string | null }[];
+  readonly isPairOnOnlyManagers: boolean;
+}
+
 export type WriteBlocker = 'no-failover' | 'lease' | 'synchronous';
 
 /** Lists everything that prevents writes after the `lost` servers have failed. */
@@ -54,7 +54,7 @@ export function findMissingPeers(
   contract: LeaseContract | null,
   lost: readonly string[],
 ): readonly string[] {
-  if (contract === null || contract.selfRenewal === 'active') return [];
+  if (contract === null) return [];
   const missing = contract.peers.filter((peer) => lost.includes(peer));
   return missing.length > maxUnreachablePeers(contract) ? missing : [];
 }
@@ -67,7 +67,7 @@ export const findPrimaryNode = ({
   nodes,
   servers,
   primary,
-}: ServerPlacement): ObservedNode | undefined =>
+}: ClusterLayout): ObservedNode | undefined =>
   nodes.find(({ id }) => servers.some(({ name, nodeId }) => name === primary && nodeId === id));
 
 export const isNeededForQuorum = (node: ObservedNode, nodes: readonly ObservedNode[]): boolean =>
@@ -97,7 +97,7 @@ export function findCriticalNodes(layout: ClusterLayout): readonly CriticalNode[
 
 // ── layouts ──────────────────────────────────────────────────────────────────────────────────
 
-type LayoutSpec = Pick<Spec, 'primary' | 'servers'> & {
+type LayoutSpec = Pick<Spec, 'primary' | 'servers' | 'sharedStorage'> & {
   readonly failover: Pick<Spec['failover'], 'mode'>;
   readonly replication: { readonly synchronous: { readonly number: number } | null };
 };
@@ -109,44 +109,33 @@ const placeServers = ({ servers }: LayoutSpec, nodes: readonly ObservedNode[]) =
   });
 
 /** Returns the layout that the cluster will have once the spec is fully applied. */
-export function plannedLayout(
-  spec: LayoutSpec,
-  nodes: readonly ObservedNode[],
-  canSelfRenew = true,
-): ClusterLayout {
+export function plannedLayout(spec: LayoutSpec, nodes: readonly ObservedNode[]): ClusterLayout {
   const { primary, failover, replication } = spec;
   const placement = { nodes, servers: placeServers(spec, nodes), primary };
+  const isPair = isPairOnOnlyManagers(spec, null, nodes);
   const standbys = spec.servers.filter((each) => each.name !== primary && !hasDelayedReplay(each));
   const peers = standbys.map(({ name }) => name);
   const nodeOf = (server: string): string | null =>
     placement.servers.find(({ name }) => name === server)?.nodeId ?? null;
   // The duration of the lease does not affect the prediction.
-  const lease = { ttlMs: 0, peers, maySkip: countOptionalPeers(peers, primary, nodeOf) };
-  const contract: LeaseContract =
-    canSelfRenew && needsSelfRenewal(placement, lease)
-      ? { ...lease, selfRenewal: 'active' }
-      : lease;
+  const contract = { ttlMs: 0, peers, maySkip: countOptionalPeers(peers, primary, nodeOf) };
   const number = replication.synchronous?.number ?? 0;
   // Cascading standbys become synchronous only if there are too few direct standbys.
   const direct = standbys.filter(({ upstream = primary }) => upstream === primary);
   const names = direct.length < number ? peers : direct.map(({ name }) => name);
   return {
     ...placement,
-    contract: failover.mode === 'manual' ? null : contract,
+    isPairOnOnlyManagers: isPair,
+    contract: failover.mode === 'manual' || isPair ? null : contract,
     sync: number === 0 ? null : { number, names },
   };
 }
 
-/**
- * Like `plannedLayout`, but takes into account any earlier failover, and whether the primary's
- * pgswarm version supports lease self-renewal.
- */
-export function layoutAfterApply({ spec, state, swarm, servers }: ClusterView): ClusterLayout {
+/** Like `plannedLayout`, but takes into account any earlier failover. */
+export function layoutAfterApply({ spec, state, swarm }: ClusterView): ClusterLayout {
   const isOverridden = state.override?.declared === spec.primary;
   const primary = (isOverridden ? state.primary : null) ?? spec.primary;
-  const report = servers.find(({ name }) => name === primary)?.lastReport ?? null;
-  const canSelfRenew = report === null || supportsSelfRenewal(report);
-  return plannedLayout({ ...spec, primary }, swarm?.nodes ?? [], canSelfRenew);
+  return plannedLayout({ ...spec, primary }, swarm?.nodes ?? []);
 }
 
 /** Returns the recorded layout, or the planned one if the cluster has no primary yet. */
@@ -157,5 +146,5 @@ export function currentLayout(
 ): ClusterLayout {
   if (state?.primary == null) return plannedLayout(spec, nodes);
   const { primary, contract, sync } = state;
-  return { nodes, servers: placeServers(spec, nodes), primary, contract, sync: sync.wanted };
+  return { ...plannedLayout({ ...spec, primary }, nodes), contract, sync: sync.wanted };
 }

@@ -1,11 +1,6 @@
 /** Describes which node failures stop writes on a Swarm with one or two managers. */
 import { listManagers } from '../failover/two-managers';
-import {
-  findCriticalNodes,
-  findPrimaryNode,
-  type ClusterLayout,
-  type CriticalNode,
-} from './quorum-loss';
+import { findCriticalNodes, type ClusterLayout, type CriticalNode } from './quorum-loss';
 
 export interface QuorumWarning {
   /** The host names of the nodes whose failure stops writes. */
@@ -31,7 +26,7 @@ export function buildQuorumWarning(layout: ClusterLayout): QuorumWarning | null 
     isSingle
       ? 'Use three managers; the third can be a small witness node that does not run PostgreSQL.'
       : 'Add a third manager, which can be a small witness node that does not run PostgreSQL.',
-    ...critical.flatMap((node) => describeAlternatives(node, layout)),
+    ...critical.flatMap((node) => describeAlternatives(node)),
   ].join(' ');
   const nodes = critical.map(({ hostname }) => hostname);
   return { nodes, consequences, remedies, message: `${consequences} ${remedies}` };
@@ -50,18 +45,11 @@ function describeEffect({ obstacles }: CriticalNode, primary: string): string {
  * Suggests settings that would keep the cluster writable. No setting can do so if the primary's own
  * node fails.
  */
-function describeAlternatives(
-  { hostname, obstacles }: CriticalNode,
-  layout: ClusterLayout,
-): readonly string[] {
+function describeAlternatives({ hostname, obstacles }: CriticalNode): readonly string[] {
   const changes = [
     ...(obstacles.includes('lease') ? ['set `failover.mode: manual`'] : []),
     ...(obstacles.includes('synchronous') ? ['remove `replication.synchronous`'] : []),
   ];
   if (changes.length === 0) return [];
-  const couldSelfRenew = obstacles.includes('lease') && findPrimaryNode(layout)?.isManager === true;
-  return [
-    `Alternatively, ${changes.join(' and ')} to keep accepting writes without ${hostname}.`,
-    ...(couldSelfRenew ? ['Servers that run pgswarm 0.3.0 or later do not need manual mode.'] : []),
-  ];
+  return [`Alternatively, ${changes.join(' and ')} to keep accepting writes without ${hostname}.`];
 }

@@ -75,7 +75,6 @@ const isOver = ({ state: before }: ClusterSnapshot, { state }: ClusterSnapshot):
 function withLoss(situation: ClusterSnapshot, lost: FailureTargets): ClusterSnapshot {
   const { observation, nowMs, state, record } = situation;
   const primary = state?.primary ?? '';
-  const taskId = observation.reports[primary]?.report.taskId ?? null;
   const ttlMs = state?.contract?.ttlMs ?? record.spec.failover.ttlMs;
   const confirmed = state === null ? {} : getConfirmedLsns(buildClusterView(situation, state));
   const reports = Object.entries(observation.reports).map(([server, { report, seenAtMs }]) => {
@@ -95,7 +94,7 @@ function withLoss(situation: ClusterSnapshot, lost: FailureTargets): ClusterSnap
     ...situation,
     observation: {
       ...observation,
-      grants: [{ endsAtMs: nowMs + ttlMs, taskId }],
+      grants: [{ endsAtMs: nowMs + ttlMs }],
       reports: Object.fromEntries(reports) as ClusterObservation['reports'],
       swarm: swarmWithout(situation, lost),
     },
@@ -129,25 +128,15 @@ function disconnectLostServers(report: Report, primary: string, lost: FailureTar
   return { ...report, postgres: { ...postgres, standbys } };
 }
 
-/**
- * Simulates Swarm's view of the failure. Swarm reports an exit if a container fails, but only marks
- * the node as down if a whole node fails.
- */
 function swarmWithout(
-  { observation }: ClusterSnapshot,
+  { observation: { swarm } }: ClusterSnapshot,
   lost: FailureTargets,
 ): ClusterObservation['swarm'] {
-  const { swarm, reports } = observation;
   if (swarm === null) return null;
-  const ended = lost.servers.flatMap((server) => reports[server]?.report.taskId ?? []);
-  const isGone = (id: string | null): boolean => id !== null && lost.nodes.includes(id);
-  return {
-    ...swarm,
-    nodes: swarm.nodes.map((node) => (isGone(node.id) ? { ...node, state: 'down' } : node)),
-    tasks: swarm.tasks.map((task) =>
-      ended.includes(task.id) && !isGone(task.nodeId) ? { ...task, state: 'failed' } : task,
-    ),
-  };
+  const nodes = swarm.nodes.map((node) =>
+    lost.nodes.includes(node.id) ? { ...node, state: 'down' } : node,
+  );
+  return { ...swarm, nodes };
 }
 
 // ── time ─────────────────────────────────────────────────────────────────────────────────────

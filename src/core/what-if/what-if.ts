@@ -332,7 +332,6 @@ function withoutOperator(
     );
   }
   if (contract === null) return verdict('goes-on', 'does not require a lease');
-  if (contract.selfRenewal === 'active') return verdict('goes-on', 'renews its own lease');
   const left = contract.peers.filter((peer) => !lost.includes(peer));
   const cause =
     left.length === 0

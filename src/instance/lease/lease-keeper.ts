@@ -59,9 +59,6 @@ const WATCHDOG_GRACE_MS = 2000;
 /** A start or promotion is allowed only if at least this much time remains before fencing. */
 const START_MARGIN_MS = 500;
 
-/** How often a primary renews its own lease once the operator has stopped responding. */
-const SELF_RENEWAL_INTERVAL_MS = 500;
-
 type LeaseStatus = 'unlimited' | 'granted' | 'over';
 
 export class LeaseKeeper {
@@ -82,10 +79,6 @@ export class LeaseKeeper {
   #slowAtMs = -Infinity;
   /** Whether the lease was last extended without the operator. */
   #isFailsafe = false;
-  #selfRenewAtMs = 0;
-  #selfRenewedUntilMs = -Infinity;
-  /** The most recent term that has been superseded, according to a peer. */
-  #supersededTerm: number | null = null;
   #watchdogLostAtMs: number | null = null;
   #isFencing = false;
   #leaseStatus: LeaseStatus = 'over';
@@ -125,12 +118,6 @@ export class LeaseKeeper {
     return this.#contract === null ? null : Math.max(0, this.#deadlineMs - elapsedMs());
   }
 
-  /** Whether this server is a former primary whose last self-renewed lease has expired. */
-  get isSelfRenewalOver(): boolean {
-    if (this.#isPrimary || this.#contract?.selfRenewal === undefined) return false;
-    return this.#grantedUntilMs > -Infinity && elapsedMs() >= this.#selfRenewedUntilMs;
-  }
-
   /**
    * Re-evaluates the lease deadline and timers. Must be called whenever `postgres.mayWrite`
    * changes.
@@ -140,12 +127,8 @@ export class LeaseKeeper {
     this.#timer = null;
     const contract = this.#contract;
     const { postgres, watchdog } = this.#ports;
-    const renewAtMs = contract === null ? Infinity : this.#selfRenew(contract);
-    if (contract === null || !postgres.mayWrite) {
-      watchdog.release();
-      // Keep renewing the lease, so that PostgreSQL can restart after a crash.
-      if (renewAtMs < Infinity) this.#refreshIn(renewAtMs - elapsedMs());
-    } else this.#watch(contract, renewAtMs);
+    if (contract === null || !postgres.mayWrite) watchdog.release();
+    else this.#watch(contract);
     this.#updateLeaseStatus();
   }
 
@@ -187,33 +170,9 @@ export class LeaseKeeper {
     if (nowMs - askedAtMs > HEARTBEAT_LATENCY_ALLOWANCE_MS) this.#slowAtMs = nowMs;
     const isSlow = nowMs - this.#slowAtMs < SLOW_MEMORY_MS;
     this.#nextRequestAtMs = Math.max(isSlow ? 0 : dueAtMs, this.#requestedAtMs + ASK_AGAIN_MS);
-    this.#selfRenewAtMs = dueAtMs;
   }
 
-  /**
-   * Renews the lease locally if self-renewal is enabled, and returns the time of the next renewal.
-   * An expired lease is never renewed, because a user may have promoted another server while this
-   * one was frozen.
-   */
-  #selfRenew(contract: LeaseContract): number {
-    if (contract.selfRenewal !== 'active' || !this.#isPrimary) return Infinity;
-    const nowMs = elapsedMs();
-    const isSuperseded = this.#supersededTerm === this.#primaryAssignment?.term;
-    if (isSuperseded || nowMs >= this.#fenceAtMs(contract)) return Infinity;
-    if (nowMs < this.#selfRenewAtMs) return this.#selfRenewAtMs;
-    if (!this.#isFailsafe) {
-      this.#ports.log.warn(
-        'The operator leader is unreachable; this server will renew its own lease and remain the primary',
-      );
-    }
-    this.#isFailsafe = true;
-    this.#selfRenewedUntilMs = nowMs + contract.ttlMs;
-    this.#deadlineMs = Math.max(this.#deadlineMs, this.#selfRenewedUntilMs);
-    this.#selfRenewAtMs = nowMs + SELF_RENEWAL_INTERVAL_MS;
-    return this.#selfRenewAtMs;
-  }
-
-  #watch(contract: LeaseContract, renewAtMs: number): void {
+  #watch(contract: LeaseContract): void {
     const { watchdog } = this.#ports;
     const { killAtMs } = this.#times(contract);
     const nowMs = elapsedMs();
@@ -230,10 +189,7 @@ export class LeaseKeeper {
     }
     if (this.#isPrimary && nowMs >= this.#nextRequestAtMs) void this.#requestPromises(contract);
     const nextMs = this.#isPrimary && !this.#isFencing ? this.#nextRequestAtMs : Infinity;
-    this.#refreshIn(Math.min(nextMs, renewAtMs, fenceAtMs) - nowMs);
-  }
-
-  #refreshIn(delayMs: number): void {
+    const delayMs = Math.min(nextMs, fenceAtMs) - nowMs;
     this.#timer = setTimeout(() => runAfterPendingIo(() => this.refresh()), Math.max(1, delayMs));
   }
 
@@ -305,7 +261,6 @@ export class LeaseKeeper {
         contract.peers,
         skipped,
       );
-      if (refusals.some(({ isSuperseded }) => isSuperseded === true)) this.#supersededTerm = term;
       const isSame =
         this.#primaryAssignment.term === term &&
         !invalidatesLeaseExtensions(contract, this.#contract);
@@ -322,7 +277,7 @@ export class LeaseKeeper {
           );
         }
         this.#isFailsafe = true;
-      } else if (contract.selfRenewal !== 'active' || this.#supersededTerm === term) {
+      } else {
         log.warn(
           'The operator leader is unreachable, and too few standbys agreed to extend the lease',
           { refusals },

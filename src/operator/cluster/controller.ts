@@ -46,7 +46,6 @@ import { type EventJournal } from '../journal';
 import { instrumentReconcileLoop } from '../instrumentation';
 import { type OperatorMetricsRecorder } from '../operator-metrics';
 import { DecisionRecorder } from './recorder';
-import { PrimaryExitPoller } from './primary-exit-poller';
 import { SwarmView } from './swarm-view';
 import { type ClusterWarning } from '../../core/conditions/warnings';
 
@@ -106,7 +105,6 @@ export class ClusterController implements ClusterReconcileLoop {
   readonly #recorder = new DecisionRecorder();
   readonly #records: ClusterRecords;
   readonly #swarm: SwarmView;
-  readonly #exitPoller: PrimaryExitPoller;
   readonly #instances: HeartbeatHandler;
   readonly #history: ClusterHistory;
   readonly #actor: Actor<ReturnType<typeof createClusterStateMachine>>;
@@ -148,7 +146,6 @@ export class ClusterController implements ClusterReconcileLoop {
       leadingLeftMs: ports.leadingLeftMs,
       areWritesConfirmed: () => this.#records.areWritesConfirmed,
       onSignificantReport: reconcileAgain,
-      onDisconnect: (server) => this.#handleDisconnect(server),
     });
     this.#records = new ClusterRecords({
       cluster,
@@ -172,16 +169,6 @@ export class ClusterController implements ClusterReconcileLoop {
       onObserved,
       onFailure,
       onLateResponse: reconcileAgain,
-    });
-    this.#exitPoller = new PrimaryExitPoller({
-      clock,
-      lastReportAtMs: (server) => this.#memory.current.reports.newest[server]?.seenAtMs ?? null,
-      isPrimary: (server) => server === this.#records.state?.primary && this.#hasTakenOver,
-      hasEnded: async (server) => {
-        const taskId = this.#memory.current.reports.newest[server]?.report.taskId ?? null;
-        return taskId !== null && (await swarm.hasEnded(taskId));
-      },
-      onEnded: () => this.reconcile('swarm'),
     });
     const loop =
       ports.meter === undefined ? this : instrumentReconcileLoop(this, clock, ports.meter);
@@ -211,7 +198,6 @@ export class ClusterController implements ClusterReconcileLoop {
   stop(): void {
     this.#hasTakenOver = false;
     this.#actor.stop();
-    this.#exitPoller.end();
     this.#memory.close();
     this.#instances.release();
   }
@@ -493,16 +479,6 @@ export class ClusterController implements ClusterReconcileLoop {
     if (this.#records.spec === null) this.#ports.onDeleted(this.cluster);
     // Assignments depend on the current time, so they can change even if the records have not.
     this.#instances.wake();
-  }
-
-  #handleDisconnect(server: string): void {
-    if (server !== this.#records.state?.primary) return;
-    const fields = { cluster: this.cluster, server };
-    this.#ports.log.info(
-      'The primary disconnected; checking the state of its container in Swarm',
-      fields,
-    );
-    this.#exitPoller.begin(server);
   }
 
   /**

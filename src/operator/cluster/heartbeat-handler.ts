@@ -34,18 +34,14 @@ export interface HeartbeatHandlerPorts {
   readonly leadingLeftMs: () => number;
   /** Called when a report requires a new decision. */
   readonly onSignificantReport: () => void;
-  readonly onDisconnect: (server: string) => void;
 }
 
 export class HeartbeatHandler {
   readonly #ports: HeartbeatHandlerPorts;
-  readonly #watchers: AssignmentWatchers;
+  readonly #watchers = new AssignmentWatchers();
 
   constructor(ports: HeartbeatHandlerPorts) {
     this.#ports = ports;
-    this.#watchers = new AssignmentWatchers((bootIds) =>
-      ports.memory.applyEvent({ kind: 'connected', bootIds }),
-    );
   }
 
   /** Processes a report and returns the response, or null if the server is unknown. */
@@ -164,11 +160,7 @@ export class HeartbeatHandler {
    * recorded before the response is sent. A primary that is stopping for a switchover, a major
    * upgrade or cluster deletion still gets renewals; one that is considered failed does not.
    */
-  #lease(
-    view: ClusterView,
-    { server, taskId, postgres }: Report,
-    { task }: Assignment,
-  ): number | null {
+  #lease(view: ClusterView, { server }: Report, { task }: Assignment): number | null {
     // Never grant a lease while the contents of the state record are uncertain.
     if (server !== view.state.primary || !this.#ports.areWritesConfirmed()) return null;
     const isDeleted = view.situation.record.deletion !== null;
@@ -179,18 +171,13 @@ export class HeartbeatHandler {
     if (contract === null) return null;
     const leaseMs = Math.floor(Math.min(contract.ttlMs, this.#ports.leadingLeftMs()));
     if (leaseMs <= 0) return null;
-    const isPrimary = postgres.state === 'primary';
-    this.#ports.memory.applyEvent({ kind: 'lease', taskId, leaseMs, isPrimary });
+    this.#ports.memory.applyEvent({ kind: 'lease', leaseMs });
     return leaseMs;
   }
 
   /** Resolves when the server's assignment no longer matches the digest in the request. */
   waitForChange(request: AssignmentPollRequest, signal: AbortSignal): Promise<void> {
-    const { server, bootId = '' } = request;
-    const watching = this.#watchers.wait(request, signal, () => {
-      this.#ports.memory.applyEvent({ kind: 'hung-up', bootId });
-      this.#ports.onDisconnect(server);
-    });
+    const watching = this.#watchers.wait(request, signal);
     this.wake();
     return watching;
   }

@@ -73,7 +73,7 @@ export class ClusterObservationTracker {
   }
 
   observation(): ClusterObservation {
-    return buildObservation(this.#memory, this.#ports.clock.monotonicMs());
+    return buildObservation(this.#memory);
   }
 
   /** Returns a snapshot of the cluster, or null if there is no spec. */
@@ -88,7 +88,7 @@ export class ClusterObservationTracker {
       nowMs,
       leaderEpoch,
       image,
-      observation: buildObservation(memory, nowMs),
+      observation: buildObservation(memory),
       now: clock.now().toISOString(),
       newUid: newUid(),
       fingerprints: state === null ? null : fingerprints(state.uid),

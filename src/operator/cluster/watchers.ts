@@ -7,31 +7,13 @@ interface Watcher extends AssignmentPollRequest {
 
 export class AssignmentWatchers {
   readonly #waiting = new Set<Watcher>();
-  readonly #onConnected: (bootIds: readonly string[]) => void;
 
-  /** `onConnected` receives the boot IDs of all pending long polls whenever one starts or ends. */
-  constructor(onConnected: (bootIds: readonly string[]) => void) {
-    this.#onConnected = onConnected;
-  }
-
-  /**
-   * Resolves when the server's assignment changes or `signal` is aborted. Calls `onDisconnect` if
-   * the abort was caused by a closed connection rather than a timeout.
-   */
-  wait(
-    request: AssignmentPollRequest,
-    signal: AbortSignal,
-    onDisconnect: () => void,
-  ): Promise<void> {
+  /** Resolves when the server's assignment changes or `signal` is aborted. */
+  wait(request: AssignmentPollRequest, signal: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       const watcher: Watcher = { ...request, resolve };
       this.#waiting.add(watcher);
-      this.#notifyConnected();
-      signal.addEventListener('abort', () => {
-        const hasHungUp = (signal.reason as Error).name !== 'TimeoutError';
-        if (this.#forget(watcher) && hasHungUp) onDisconnect();
-        resolve();
-      });
+      signal.addEventListener('abort', () => this.#answer(watcher));
     });
   }
 
@@ -56,17 +38,7 @@ export class AssignmentWatchers {
   }
 
   #answer(watcher: Watcher): void {
-    this.#forget(watcher);
+    this.#waiting.delete(watcher);
     watcher.resolve();
-  }
-
-  #forget(watcher: Watcher): boolean {
-    const wasWaiting = this.#waiting.delete(watcher);
-    if (wasWaiting) this.#notifyConnected();
-    return wasWaiting;
-  }
-
-  #notifyConnected(): void {
-    this.#onConnected([...new Set([...this.#waiting].flatMap(({ bootId }) => bootId ?? []))]);
   }
 }

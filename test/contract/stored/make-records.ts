@@ -297,10 +297,6 @@ const STATES: Readonly<Record<string, Partial<ClusterState>>> = {
     },
     recoveryFile: { at, contents: { servers: '0123abcd', rootKey: '4567cdef' } },
   },
-  renewing: {
-    contract: { ttlMs: 5000, peers: ['pg2'], selfRenewal: 'active', revision: 3 },
-    contractHandshake: { term: 1, revision: 3, offer: null },
-  },
   handshake: {
     contract: { ttlMs: 5000, peers: ['pg2', 'pg3'], maySkip: 1, revision: 1 },
     contractHandshake: {

@@ -97,7 +97,6 @@ function modelled(declared: ClusterSnapshot): Swarm {
       situation = simulateStep(situation, step);
       return Promise.resolve();
     },
-    hasEnded: () => Promise.resolve(false),
     watch: () => () => undefined,
   };
 }

@@ -11,7 +11,6 @@ import {
   type ObservedTask,
 } from '../../../src/core/observation';
 import { type Swarm } from '../../../src/core/ports';
-import { isTaskTerminated } from '../../../src/core/swarm/tasks';
 import { type DesiredService, type SwarmStep } from '../../../src/core/steps';
 import { Container } from './container';
 import { type Network } from './network';
@@ -93,10 +92,6 @@ export class LocalSwarm implements Swarm {
       })),
       tasks: services.flatMap(({ tasks }) => tasks.map(({ seen }) => seen)),
     });
-  }
-
-  async hasEnded(taskId: string): Promise<boolean> {
-    return isTaskTerminated(await this.observe(), taskId);
   }
 
   watch(changed: (what: { type: string; name: string }) => void): () => void {

@@ -1,4 +1,5 @@
 /** L1: the cluster converges to its spec once all faults have ended. */
+import { isPairOnOnlyManagers } from '../../../src/core/failover/two-managers';
 import { contains } from '../world/wal';
 import { type World } from '../world/world';
 
@@ -73,8 +74,9 @@ function missingOfSettings(world: World): string | null {
   return late === undefined ? null : `the settings of ${late.name} differ from the spec`;
 }
 
-function missingOfContract({ state, spec }: World): string | null {
-  const isAutomatic = spec.failover.mode === 'automatic';
+function missingOfContract({ state, spec, swarm }: World): string | null {
+  const isAutomatic =
+    spec.failover.mode === 'automatic' && !isPairOnOnlyManagers(spec, state, swarm.nodes);
   if (isAutomatic && state?.contract?.peers.length !== spec.servers.length - 1) {
     return 'the standbys are not peers of the primary';
   }

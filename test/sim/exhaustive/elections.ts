@@ -56,7 +56,7 @@ function snapshotOf(
 
 /** Returns the new primary, if any. Only `holder` has the last commit. */
 function elect(base: ClusterSnapshot, holder: string, answering: readonly string[]): string | null {
-  const grants = [{ taskId: null, endsAtMs: 0 }];
+  const grants = [{ endsAtMs: 0 }];
   let situation = withReport(
     { ...base, observation: { ...base.observation, grants } },
     'pg1',

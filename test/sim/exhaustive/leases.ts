@@ -1,14 +1,14 @@
 /**
  * Leases, promises and the roll call of an asynchronous primary that keeps running, but no longer
  * reaches the leader. Timers are not counted: a grant or a promise expires at any moment, but not before
- * the primary's lease that depends on it. Reports can be outdated, and Swarm can report a false exit.
+ * the primary's lease that depends on it. Reports can be outdated.
  */
 import { maxUnreachablePeers } from '../../../src/core/failover/contract';
 import { answerLeaseExtensionRequest } from '../../../src/core/failover/lease-extension';
 import { failoverRules } from '../../../src/core/rules/failover';
 import { type ClusterSnapshot } from '../../../src/core/situation';
 import { type ClusterState } from '../../../src/core/state';
-import { withReport, withState, withSwarm } from '../../support/world';
+import { withReport, withState } from '../../support/world';
 import { changesOf, clusterOf, nextRecord, withObeys, withPostgres } from './cluster';
 import { memoize, type Model } from './search';
 
@@ -20,9 +20,6 @@ interface Peer {
 interface Leader {
   readonly record: Partial<ClusterState>;
   readonly isGranted: boolean;
-  readonly isExitReported: boolean;
-  /** A new leader does not know which container holds the lease. */
-  readonly isNew: boolean;
   readonly seen: readonly (Peer | null)[];
 }
 
@@ -32,23 +29,8 @@ export interface LeaseState {
 }
 
 function snapshotOf(base: ClusterSnapshot, leader: Leader): ClusterSnapshot {
-  const taskId = 'primary-task';
-  const grants = [
-    { taskId: leader.isNew ? null : taskId, endsAtMs: base.nowMs + (leader.isGranted ? 1000 : -1) },
-  ];
-  const state = leader.isExitReported ? 'failed' : 'running';
-  const tasks = [
-    {
-      id: taskId,
-      service: 'orders-pg1',
-      nodeId: null,
-      state,
-      desiredState: 'running',
-      error: null,
-      createdAt: base.now,
-    },
-  ];
-  const observed = withSwarm({ ...base, observation: { ...base.observation, grants } }, { tasks });
+  const grants = [{ endsAtMs: base.nowMs + (leader.isGranted ? 1000 : -1) }];
+  const observed = { ...base, observation: { ...base.observation, grants } };
   return leader.seen.reduce(
     (situation, peer, index) => {
       const name = `pg${index + 2}`;
@@ -81,7 +63,7 @@ export function leaseModel(standbys: readonly string[]): Model<LeaseState> {
   return {
     initial: [
       {
-        leader: { record: {}, isGranted: true, isExitReported: false, isNew: false, seen: idle },
+        leader: { record: {}, isGranted: true, seen: idle },
         peers: idle,
       },
     ],
@@ -101,8 +83,7 @@ export function leaseModel(standbys: readonly string[]): Model<LeaseState> {
       });
       yield ['record written', after({ record: write(leader) })];
       yield ['grant expired', after({ isGranted: false })];
-      yield ['exit reported', after({ isExitReported: true })];
-      yield ['leader changed', after({ isNew: true, seen: standbys.map(() => null) })];
+      yield ['leader changed', after({ seen: standbys.map(() => null) })];
       for (const [index, peer] of peers.entries()) {
         const name = standbys[index]!;
         const become = (changes: Partial<Peer>): LeaseState => ({

@@ -5,7 +5,6 @@ import {
   type ObservedTask,
 } from '../../../src/core/observation';
 import { type Swarm } from '../../../src/core/ports';
-import { isTerminalTaskState } from '../../../src/core/swarm/tasks';
 import { type DesiredService, type SwarmStep } from '../../../src/core/steps';
 import { type SimProcess } from '../kernel/process';
 import { type Raft } from './raft';
@@ -46,8 +45,6 @@ export class SimSwarm {
             ...seen,
             seenAtMs: performance.now(),
           })),
-      hasEnded: (taskId) =>
-        this.#raft.call(process, () => isTerminalTaskState(this.#tasks.get(taskId)?.state ?? '')),
       apply: (step) => this.#raft.call(process, () => this.#apply(step)),
       watch: (changed) => {
         const watcher = { process, changed };
