@@ -166,7 +166,7 @@ export class Operator {
       controllers.some(({ view }) => view !== null && isCommitting(view));
     if (isServing) this.#turnsTaken = null;
     const outage = isServing ? null : findOutage(controllers.length === 0 ? [null] : this.#views());
-    this.#turn = trackTopologyStability(this.#turn, outage?.terms ?? null, overlay.nowMs);
+    this.#turn = trackTopologyStability(this.#turn, outage?.attempt ?? null, overlay.nowMs);
     const successor = findNextOperator(overlay);
     if (outage === null || this.#turn === null || successor === undefined) return;
     const { symptoms } = outage;

@@ -70,8 +70,8 @@ export function isCommitting({ state, servers, primary, situation }: ClusterView
 
 /** No cluster commits, and the leader does not hear every running server. Another operator might. */
 export interface Outage {
-  /** Changes with each new primary, which starts the leader's turn again. */
-  readonly terms: string;
+  /** Changes with each new primary or promotion request, which starts the leader's turn again. */
+  readonly attempt: string;
   /** Remains the same if taking turns has changed nothing, and no user has intervened. */
   readonly symptoms: string;
   /** The longest time for which a failover must wait. */
@@ -95,7 +95,7 @@ export function findOutage(views: readonly (ClusterView | null)[]): Outage | nul
   const isAnyUnheard = views.some((view) => view === null || listUnheard(view).length > 0);
   if (!isAnyUnheard) return null;
   return {
-    terms: known.map(({ state }) => state.term).join(),
+    attempt: JSON.stringify(known.map(({ state }) => [state.term, state.request])),
     symptoms: JSON.stringify(
       known.map((view) => {
         const { term, request, primaryPosition } = view.state;

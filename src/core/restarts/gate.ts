@@ -33,8 +33,8 @@ import { isChangingNode } from '../membership/placement';
 
 /** A running container that has not reported for less than this time may only be overloaded. */
 const BRIEF_SILENCE_MS = 60_000;
-/** The same for a server that this leader has never heard from. It is shorter than a leader's second turn. */
-const INITIAL_SILENCE_MS = 50_000;
+/** The same for a server that this leader has never heard from. In an outage, earlier leaders have waited too. */
+const INITIAL_SILENCE_MS = 30_000;
 
 /** Returns why an automatic restart of a working server must be postponed, or null. */
 export const findUpdateBlocker = (view: ClusterView, server: string): string | null =>
