@@ -180,10 +180,10 @@ export function convertObservationToLocalClock(
     ...observation,
     swarm,
     reports: Object.fromEntries(
-      Object.entries(observation.reports).map(([server, { report, seenAtMs }]) => [
+      Object.entries(observation.reports).map(([server, received]) => [
         server,
         // Clamp the time so that a rounding error cannot place it in the future.
-        { report, seenAtMs: Math.min(shift(seenAtMs), nowMs) },
+        { ...received, seenAtMs: Math.min(shift(received.seenAtMs), nowMs) },
       ]),
     ),
     phaseSinceMs: shiftIfAny(observation.phaseSinceMs),

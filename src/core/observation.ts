@@ -94,6 +94,8 @@ export interface LeaseGrant {
 export interface ReceivedReport {
   readonly report: Report;
   readonly seenAtMs: number;
+  /** How often the server has restarted since it was last free of promises; absent means 0. */
+  readonly restarts?: number;
 }
 
 /** The Swarm objects that belong to one cluster, plus the list of all nodes. */

@@ -464,12 +464,13 @@ export class LocalState {
 
   /**
    * Returns the roll call to acknowledge in the report. A standby that must detach acknowledges it
-   * only after detaching, because the standby's LSN can advance until then.
+   * only after detaching, because the standby's LSN can advance until then. A standby with a faulty
+   * disk cannot detach. The operator ignores its LSN, so its answer only rules out promises.
    */
-  #acknowledgedRollCall({ state }: PostgresReport): string | null {
+  #acknowledgedRollCall({ state }: PostgresReport, disk: Report['dataDisk']): string | null {
     const { assignment, rollCall, isDetached } = this.#values;
     const isFinal = assignment?.leaveUpstream !== true || state !== 'standby' || isDetached;
-    return isFinal ? rollCall : null;
+    return isFinal || (disk?.state ?? 'ok') !== 'ok' ? rollCall : null;
   }
 
   /** The current report, without a sequence number. */
@@ -479,6 +480,7 @@ export class LocalState {
     const { isPasswordChanged, interruptions, synchronizedSlots } = this.#values;
     const { strayLsn, reclonedFor, losslessTerm, syncOverride } = this.#values.markers;
     const { through } = this.#values.upstream ?? {};
+    const parts = this.#options.parts().reduce((all, part) => ({ ...all, ...part.report() }), IDLE);
     const obeys =
       assignment === null
         ? null
@@ -487,7 +489,7 @@ export class LocalState {
             term: assignment.term,
             task: assignment.task.kind,
             contract: contractOf(assignment),
-            rollCall: this.#acknowledgedRollCall(postgres),
+            rollCall: this.#acknowledgedRollCall(postgres, parts.dataDisk),
           };
     return {
       ...this.#options.identity,
@@ -517,7 +519,7 @@ export class LocalState {
       divergence,
       ...(losslessTerm === undefined ? {} : { losslessTerm }),
       ...(syncOverride === undefined ? {} : { syncOverride }),
-      ...this.#options.parts().reduce((all, part) => ({ ...all, ...part.report() }), IDLE),
+      ...parts,
       ...(contents === null ? {} : { contents }),
       ...(synchronizedSlots === null ? {} : { subscribersAwait: synchronizedSlots }),
       ...(interruptions.length === 0 ? {} : { interruptions }),

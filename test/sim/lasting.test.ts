@@ -35,6 +35,8 @@ describe('clusters whose faults stay in place', () => {
     [1000094, 'move the leadership away from an isolated primary that cannot commit'],
     [7700052, 'suspend cascading if too few standbys are direct after a switchover'],
     [7700237, 'name a forced promotion that another operator can carry out'],
+    [8000519, 'fail over beside a standby whose writes fail'],
+    [8001499, 'fail over beside a standby whose writes hang'],
     [8008333, 'replace a leader that reaches no worker'],
     [8010773, 'replace a leader that does not reach the primary on a worker'],
   ] as const) {

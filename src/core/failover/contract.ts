@@ -18,6 +18,8 @@ import { hasAutomaticFailover } from './two-managers';
 
 /** A server that has not reported for this long is removed from `LeaseContract.peers`. */
 const PEER_REPORT_TIMEOUT_MS = 60_000;
+/** So is one that keeps restarting, because it cannot answer a roll call for `ttlMs` after a start. */
+const PEER_RESTARTS_MAX = 3;
 
 /** Returns how many peers may be unreachable when the primary asks them to extend its lease. */
 export const maxUnreachablePeers = (contract: LeaseContract | null): number =>
@@ -187,7 +189,10 @@ function isPeer(server: ServerView, view: ClusterView): boolean {
   // A synchronous standby may have the only copy of a commit, so it must remain promotable.
   if (isRetiring(server, view) && !isInSyncSet(state, name)) return false;
   const lastContactMs = lastSeenMs ?? situation.observation.leadingSinceMs;
-  const isGone = primary?.asPrimary != null && nowMs - lastContactMs > PEER_REPORT_TIMEOUT_MS;
+  const restarts = situation.observation.reports[name]?.restarts ?? 0;
+  const isGone =
+    primary?.asPrimary != null &&
+    (nowMs - lastContactMs > PEER_REPORT_TIMEOUT_MS || restarts >= PEER_RESTARTS_MAX);
   return !isGone && (isKnownPeer(name, view) || isReceivingWal(server, view));
 }
 

@@ -37,9 +37,14 @@ export function recordServerReport(
   const { server } = report;
   const settled = serializeStableFields(report);
   const hasChanged = before.settled[server] !== settled;
+  const last = before.newest[server];
+  const isRestarted = last !== undefined && last.report.bootId !== report.bootId;
+  // A server learns how long to wait from its first assignment.
+  const hasWaited = report.obeys !== null && report.promiseLeftMs === null;
+  const restarts = hasWaited ? 0 : (last?.restarts ?? 0) + Number(isRestarted);
   return {
     ...sequenced,
-    newest: { ...before.newest, [server]: { report, seenAtMs } },
+    newest: { ...before.newest, [server]: { report, seenAtMs, ...(restarts > 0 && { restarts }) } },
     settled: hasChanged ? { ...before.settled, [server]: settled } : before.settled,
     news: before.news + (hasChanged ? 1 : 0),
   };
