@@ -33,6 +33,24 @@ describe('an exhaustive search', function () {
     });
   }
 
+  describe('with a guarantee that names only pg2', () => {
+    const guaranteed = { number: 1, names: ['pg2'] };
+    const sync = { wanted: guaranteed, guaranteed, barrier: null };
+
+    it('finds no promotion during a lease', () => {
+      expectSafe(
+        leaseModel(['pg2', 'pg3'], { sync }),
+        ({ leader }) => leader.record.primary === 'pg2',
+      );
+    });
+
+    it("finds two primaries if the guarantee's quorum replaces that of the peers", () => {
+      const contract = { ttlMs: 5000, peers: guaranteed.names };
+      const { violations } = search(leaseModel(['pg2', 'pg3'], { sync, contract }));
+      expect(violations.join()).to.include('while others can extend the lease');
+    });
+  });
+
   for (const mode of ['any', 'first'] as const) {
     for (const priority of [100, 0]) {
       it(`finds no lost or blocked commit in mode ${mode} with a priority of ${priority}`, () => {

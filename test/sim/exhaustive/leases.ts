@@ -1,5 +1,5 @@
 /**
- * Leases, promises and the roll call of an asynchronous primary that keeps running, but no longer
+ * Leases, promises and the roll call of a primary that keeps running, but no longer
  * reaches the leader. Timers are not counted: a grant or a promise expires at any moment, but not before
  * the primary's lease that depends on it. Reports can be outdated.
  */
@@ -52,7 +52,11 @@ const mayPromise = ({ rollCall }: Peer): boolean =>
     { cluster: 'orders', server: 'peer', term: 1, task: 'standby', rollCall },
   ).promised;
 
-export function leaseModel(standbys: readonly string[]): Model<LeaseState> {
+/** `record` changes only what the leader believes. The primary keeps its contract. */
+export function leaseModel(
+  standbys: readonly string[],
+  record: Partial<ClusterState> = {},
+): Model<LeaseState> {
   const base = clusterOf(standbys);
   const needed = standbys.length - maxUnreachablePeers(base.state!.contract);
   const write = memoize((leader: Leader) => {
@@ -63,7 +67,7 @@ export function leaseModel(standbys: readonly string[]): Model<LeaseState> {
   return {
     initial: [
       {
-        leader: { record: {}, isGranted: true, seen: idle },
+        leader: { record, isGranted: true, seen: idle },
         peers: idle,
       },
     ],
