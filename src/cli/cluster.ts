@@ -14,6 +14,7 @@ import { type ClusterObservation, type ObservedSwarm } from '../core/observation
 import { type ClusterSnapshot, type ClusterView } from '../core/situation';
 import { buildClusterView } from '../core/build-view';
 import { type Spec, type SpecRecord } from '../core/spec/spec';
+import { adoptDefaultDurability } from '../core/replication/default-durability';
 import { createInitialClusterState, type ClusterState } from '../core/state';
 import { buildClusterStatus, type ClusterStatus } from '../core/status';
 import { type ClusterStatusResponse } from '../operator/operator';
@@ -124,7 +125,7 @@ export async function loadClusterWithSpec(
   };
   const view = buildClusterView(
     situation,
-    situation.state ?? createInitialClusterState(cluster, '', 0),
+    situation.state ?? adoptDefaultDurability(createInitialClusterState(cluster, '', 0)),
   );
   const reportedStatus = queryResult.answer?.status ?? null;
   const status =

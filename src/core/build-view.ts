@@ -12,6 +12,7 @@ import { choosePublishedPort } from './membership/port-release';
 import { serviceName } from './names';
 import { type ObservedSwarm } from './observation';
 import { REPORT_MAX_AGE_MS } from './protocol';
+import { omitsDurability, resolveReplication } from './replication/default-durability';
 import {
   type ClusterSnapshot,
   type ClusterView,
@@ -47,7 +48,10 @@ export function buildClusterView(situation: ClusterSnapshot, state: ClusterState
     observed !== null && nowMs - observed.seenAtMs <= SWARM_STATE_MAX_AGE_MS ? observed : null;
   const version = getDataVersion(record, state);
   const active = withActiveStorage(withActiveMembers(record.spec, state), state);
-  const spec = withPostgresVersion(active, version);
+  const replication = omitsDurability(record.spec)
+    ? resolveReplication(record.spec, state, observed?.nodes)
+    : active.replication;
+  const spec = { ...withPostgresVersion(active, version), replication };
   const servers = spec.servers.map((server) => serverView(situation, state, server, swarm));
   let desired: DesiredSwarmState | null | undefined;
   return {

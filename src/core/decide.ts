@@ -9,6 +9,7 @@ import { type ReconcileStep } from './steps';
 import { createInitialClusterState } from './state';
 import { type ClusterSnapshot, type ClusterView, type ServerView } from './situation';
 import { buildClusterView } from './build-view';
+import { adoptDefaultDurability } from './replication/default-durability';
 import { isDown } from './restarts/gate';
 import { type FailedCondition, type Rule } from './rules/rule';
 import { archiveRules } from './rules/archive';
@@ -44,7 +45,11 @@ import { requestExpiryRules } from './rules/request-expiry';
 import { disasterRecoveryRules } from './rules/recovery';
 import { restoreRules } from './rules/restore';
 import { switchoverRules } from './rules/switchover';
-import { synchronousReplicationRules, syncOverrideRules } from './rules/synchronous';
+import {
+  isWaitingInVain,
+  synchronousReplicationRules,
+  syncOverrideRules,
+} from './rules/synchronous';
 import { appendClusterEvent } from './transitions/roles';
 import { rollbackRules, RULES_ALLOWED_DURING_ROLLBACK } from './rules/rollback';
 import { importRules, importWaitRules } from './rules/import';
@@ -132,7 +137,7 @@ function registerCluster(situation: ClusterSnapshot): Decision {
   const { record, newUid, leaderEpoch } = situation;
   const { image } = situation;
   const first = {
-    ...createInitialClusterState(record.spec.cluster, newUid, leaderEpoch),
+    ...adoptDefaultDurability(createInitialClusterState(record.spec.cluster, newUid, leaderEpoch)),
     image,
     imageEpoch: leaderEpoch,
   };
@@ -167,9 +172,11 @@ const isRollbackRule = (id: string): boolean => rollbackRules.some((rule) => rul
 /**
  * A cutover must end, because neither the source nor the cluster accepts clients until it does. A
  * pause does not stop the work that a server has begun, so its result is recorded too. Nor does it
- * stop commits, so a broken guarantee must be withdrawn while the primary can still report it.
+ * stop commits, so a broken guarantee must be withdrawn while the primary can still report it, and
+ * commits must not keep waiting for a standby that they can do without.
  */
-const mayActWhilePaused = (id: string): boolean =>
+const mayActWhilePaused = (id: string, view: ClusterView): boolean =>
+  (id === 'sync-change' && isWaitingInVain(view)) ||
   ['cutover-found', 'cutover-revert', 'cutover-end'].includes(id) ||
   ['load-end', 'backup-end', 'rehearsal-end', 'sync-overridden'].includes(id) ||
   isRollbackRule(id);
@@ -216,7 +223,7 @@ function evaluate(view: ClusterView): Decision {
     const outcome = evaluate(view);
     if (outcome === null) continue;
     const { because, steps, condition, blocks } = outcome;
-    if (steps.length > 0 && (view.state.paused === null || mayActWhilePaused(id))) {
+    if (steps.length > 0 && (view.state.paused === null || mayActWhilePaused(id, view))) {
       return { rule: id, because, steps, findings };
     }
     findings.push({ rule: id, because, condition });

@@ -342,6 +342,7 @@ type WarningReason =
   | 'LoginBlocked'
   | 'Md5PasswordsAllowed'
   | 'FailoverUnavailable'
+  | 'AsynchronousByDefault'
   | 'NotificationsFailing'
   | 'RecordsMissing'
   | 'RecordsUnprotected'

@@ -88,6 +88,11 @@ export interface ClusterState {
    * `getActiveDurability`. Absent before 0.4.0.
    */
   readonly durability?: SyncReplicationSpec | null;
+  /**
+   * Set if a file that omits `replication.synchronous` gets the current default. A cluster from
+   * before 0.6.0 stays asynchronous until it is upgraded, or its file has named the setting.
+   */
+  readonly usesDefaultDurability?: true;
   /** The current storage locations. Servers that use only ordinary Docker volumes have no entry. */
   readonly storage?: readonly ServerWithStorage[];
   /**

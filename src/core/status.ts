@@ -364,11 +364,10 @@ function phaseOf(view: ClusterView, conditions: readonly Condition[]): ClusterPh
   return isImporting ? 'Creating' : 'Degraded';
 }
 
-function synchronousOf({ state, situation }: ClusterView): SyncReplicationStatus | null {
-  const { spec } = situation.record;
+function synchronousOf({ state, situation, spec }: ClusterView): SyncReplicationStatus | null {
+  const declared = situation.record.spec.replication.synchronous ?? spec.replication.synchronous;
   const { wanted, guaranteed } = state.sync;
-  const isConcerned =
-    wanted !== null || guaranteed !== null || spec.replication.synchronous !== null;
+  const isConcerned = wanted !== null || guaranteed !== null || declared !== null;
   if (!isConcerned) return null;
   return {
     wanted: wanted === null ? null : describeSyncSet(wanted),

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { validateClusterFile } from '../../src/cli/documents';
 import { runCli } from '../../src/cli/main';
+import { initialSyncState } from '../../src/core/replication/sync';
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { type Spec } from '../../src/core/spec/spec';
 import { acts, portsOf, recordingOutput, running, world, type World } from '../support/cli-ports';
@@ -46,8 +47,8 @@ const activeWorld = async (situation: ClusterSnapshot): Promise<World> => ({
 
 /** The primary has stopped reporting, and the standby lags by more than `failover.maxLag`. */
 function primaryGone(): ClusterSnapshot {
-  const spec = specOf('examples/pair.yaml');
-  const situation = running({ ...spec, failover: { ...spec.failover, lagBytesMax: 1024 } });
+  // The standby was away, so commits did not wait for it.
+  const situation = withState(pair(), { sync: initialSyncState(null) });
   const { observation, nowMs } = situation;
   const seen = observation.reports['pg1'];
   if (seen?.report.postgres.state !== 'primary') throw new Error('pg1 is not the primary');
@@ -186,7 +187,10 @@ const transcripts: readonly Transcript[] = [
   },
   {
     name: 'fenced',
-    world: () => activeWorld(acts(withState(pair(), { fenced: ['pg2'] }))),
+    world: () =>
+      activeWorld(
+        acts({ ...withState(pair(), { fenced: ['pg2'] }), now: '2026-01-01T00:11:00.000Z' }),
+      ),
     commands: [
       'status',
       'why orders',

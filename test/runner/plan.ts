@@ -165,7 +165,10 @@ const simulation = (): Queue => ({
 });
 
 const coreSimulation = (): Queue => ({
-  jobs: [coreSeeds(), ...words('exhaustive eligibility small-swarms').map(simulationJob)],
+  jobs: [
+    coreSeeds(),
+    ...words('exhaustive eligibility small-swarms default-durability').map(simulationJob),
+  ],
 });
 
 /** Each lab runs its files in a fixed order, so a file always has the same predecessor. */

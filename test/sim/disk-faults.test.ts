@@ -32,7 +32,7 @@ const SCENARIOS = {
   'a frozen primary is replaced': { faults: { pg1: ['frozen', 0, 40] }, ...REPLACED },
   'a hung primary of a pair is replaced': { options: PAIR, faults: HUNG_PRIMARY, ...REPLACED },
   'an asynchronous primary is replaced': {
-    options: { synchronous: null },
+    options: { synchronous: false },
     faults: HUNG_PRIMARY,
     ...REPLACED,
   },

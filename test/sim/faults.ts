@@ -9,7 +9,7 @@ import { beBusy } from './busy';
 import { FULL_SIZE_TRAFFIC, OVERLAY_TRAFFIC, type Channel } from './kernel/network';
 import { type Random } from './kernel/random';
 import { type SimNode } from './world/node';
-import { type World } from './world/world';
+import { replicationOf, type World } from './world/world';
 
 export interface Fault {
   readonly name: string;
@@ -275,8 +275,8 @@ export function someTtlMs(random: Random): number {
 }
 
 /** The synchronous replication settings that a simulated spec can have. */
-export const SYNCHRONOUS: readonly (SyncReplicationSpec | null)[] = [
-  null,
+export const SYNCHRONOUS: readonly (SyncReplicationSpec | false)[] = [
+  false,
   { mode: 'any', number: 1, durability: 'preferred' },
   { mode: 'any', number: 1, durability: 'required' },
   { mode: 'first', number: 1, durability: 'preferred' },
@@ -586,7 +586,7 @@ export const FAULTS: readonly Fault[] = [
   }),
   fault('synchronous replication changed', 2, (world, random) => {
     const synchronous = random.pick(SYNCHRONOUS);
-    world.changeSpec((spec) => ({ ...spec, replication: { synchronous } }));
+    world.changeSpec((spec) => ({ ...spec, replication: replicationOf(synchronous) }));
     return NOTHING;
   }),
   fault('lease duration changed', 1, (world, random) => {

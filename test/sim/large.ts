@@ -12,7 +12,7 @@ interface LargeLayout {
   readonly servers: 4 | 5;
   readonly nodes: readonly string[];
   readonly managers: readonly string[];
-  readonly synchronous: SyncReplicationSpec | null;
+  readonly synchronous: SyncReplicationSpec | false;
 }
 
 export function drawLargeLayout(seed: number): LargeLayout {

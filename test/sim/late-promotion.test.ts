@@ -34,7 +34,7 @@ describe('a promotion that finishes after its term', function () {
   this.timeout(120_000);
 
   for (const synchronous of SYNCHRONOUS) {
-    const mode = synchronous === null ? 'asynchronous' : Object.values(synchronous).join(' ');
+    const mode = synchronous === false ? 'asynchronous' : Object.values(synchronous).join(' ');
 
     it(`loses nothing (${mode})`, async () => {
       const script = async (world: World): Promise<void> => {

@@ -31,6 +31,9 @@ import { LeaseKeeper } from '../../src/instance/lease/lease-keeper';
 import { MachineClock } from './kernel/process';
 import { SimWatchdog } from './world/watchdog';
 import * as walModule from './world/wal';
+import * as candidateWalModule from '../../src/core/failover/candidate-wal';
+import { replicationOf } from './world/world';
+import { FAULTS } from './faults';
 import { type Branch, type Position } from './world/wal';
 
 export interface Mutant {
@@ -43,7 +46,7 @@ export interface Mutant {
   /** The faults that expose the defect. */
   readonly faults: readonly string[];
   readonly servers: 2 | 3 | null;
-  readonly synchronous?: SyncReplicationSpec | null;
+  readonly synchronous?: SyncReplicationSpec | false | null;
   readonly ttlMs?: number;
   readonly storage?: 'all';
   /** The maximum number of seeds to try. */
@@ -130,7 +133,7 @@ export const MUTANTS: readonly Mutant[] = [
     invariant: 'S9',
     faults: ['node isolated'],
     servers: 3,
-    synchronous: null,
+    synchronous: false,
     seedsMax: 20,
     caughtBy: 2,
     install: () => replaced(lossProofModule, { proveLosslessPromotion: () => 'clean-shutdown' }),
@@ -222,7 +225,7 @@ export const MUTANTS: readonly Mutant[] = [
     invariant: 'S1',
     faults: ['primary and one of its standbys cut off together'],
     servers: 3,
-    synchronous: null,
+    synchronous: false,
     ttlMs: 5_000,
     seedsMax: 20,
     install: (): Undo => {
@@ -246,7 +249,7 @@ export const MUTANTS: readonly Mutant[] = [
     invariant: 'S1',
     faults: ['primary and one of its standbys cut off together'],
     servers: 3,
-    synchronous: null,
+    synchronous: false,
     ttlMs: 5_000,
     seedsMax: 20,
     install: (): Undo => {
@@ -270,7 +273,7 @@ export const MUTANTS: readonly Mutant[] = [
     invariant: 'S1',
     faults: ['node suspended', 'server cut off from the operators'],
     servers: 2,
-    synchronous: null,
+    synchronous: false,
     ttlMs: 5_000,
     seedsMax: 40,
     install: () =>
@@ -306,6 +309,24 @@ export const MUTANTS: readonly Mutant[] = [
     seedsMax: 100,
     install: () =>
       replaced(syncModule, { checkFailoverQuorum: () => ({ isMet: true, missing: '' }) }),
+  },
+  {
+    name: 'a standby is promoted without a guarantee',
+    invariant: 'S16',
+    faults: FAULTS.map(({ name }) => name),
+    servers: 2,
+    synchronous: null,
+    seedsMax: 200,
+    install: () => {
+      const { checkDataLoss } = candidateWalModule;
+      return replaced(candidateWalModule, {
+        checkDataLoss: (...[candidate, standbys, view]: Parameters<typeof checkDataLoss>) =>
+          checkDataLoss(candidate, standbys, {
+            ...view,
+            spec: { ...view.spec, replication: replicationOf(false) },
+          }),
+      });
+    },
   },
   {
     name: 'a standby keeps streaming after it answers the roll call',
@@ -383,7 +404,7 @@ export const MUTANTS: readonly Mutant[] = [
     invariant: 'S5',
     faults: ['primary killed while its standbys lag'],
     servers: 2,
-    synchronous: null,
+    synchronous: false,
     seedsMax: 20,
     install: (): Undo => {
       const { branchAt } = walModule;

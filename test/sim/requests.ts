@@ -127,7 +127,10 @@ export async function runRequestSeed(seed: number, trace: RunOptions['trace']): 
   };
   const outcome = await runSeed(seed, {
     ...{ servers: 3, ttlMs: 5_000, faults: [], faultsMs: 0, trace, prelude },
-    synchronous: random.pick([null, { mode: 'any', number: 1, durability: 'preferred' } as const]),
+    synchronous: random.pick([
+      false as const,
+      { mode: 'any', number: 1, durability: 'preferred' } as const,
+    ]),
   });
   return { ...outcome, faults: [first, second] };
 }

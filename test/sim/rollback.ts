@@ -33,7 +33,7 @@ class Run {
 
   constructor(seed: number, trace: Tracer | null, isShared: boolean) {
     this.random = new Random(seed).fork('rollback');
-    const synchronous = this.random.pick([null, PREFERRED]);
+    const synchronous = this.random.pick([false as const, PREFERRED]);
     const options = { servers: 3, trace, ttlMs: 5000, synchronous } as const;
     const spec = specFor(this.random, isShared ? { ...options, storage: 'all' } : options);
     const servers = spec.servers.map(({ upstream: _, ...server }) => server);

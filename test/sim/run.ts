@@ -2,7 +2,7 @@
  * Runs one seed: creates a cluster, injects faults, heals them and waits for the cluster to
  * converge.
  */
-import { type ServerSpec, type Spec, type SyncReplicationSpec } from '../../src/core/spec/spec';
+import { type ServerSpec, type Spec } from '../../src/core/spec/spec';
 import { Random } from './kernel/random';
 import { installVirtualTime } from './kernel/virtual-time';
 import { type Checker } from './checkers/checker';
@@ -11,6 +11,7 @@ import { Fitness } from './checkers/fitness';
 import { Freshness } from './checkers/freshness';
 import { LastCopy } from './checkers/last-copy';
 import { MaxLag } from './checkers/max-lag';
+import { NoLoss } from './checkers/no-loss';
 import { Paused } from './checkers/pause';
 import { missing } from './checkers/recovery';
 import { SavedWal } from './checkers/saved-wal';
@@ -29,7 +30,13 @@ import {
 } from './faults';
 import { installDiffCache, installProbe, observeDecisions } from './probe';
 import { installExchange } from './world/exchange';
-import { onSharedStorage, World, type Tracer } from './world/world';
+import {
+  onSharedStorage,
+  replicationOf,
+  World,
+  type SynchronousSetting,
+  type Tracer,
+} from './world/world';
 import { ReportedLoss } from './checkers/reported-loss';
 import { NoFalseRollback } from './checkers/rollbacks';
 import { drawLargeLayout, isLargeSeed } from './large';
@@ -41,8 +48,8 @@ export interface RunOptions {
   readonly trace: Tracer | null;
   /** The faults to choose from. By default, all faults are used. */
   readonly faults?: readonly string[];
-  /** Overrides the seed's replication mode; null means asynchronous. */
-  readonly synchronous?: SyncReplicationSpec | null;
+  /** Overrides the seed's replication mode; null omits the setting. */
+  readonly synchronous?: SynchronousSetting;
   /** Overrides the seed's lease duration. */
   readonly ttlMs?: number;
   /** Which seeds use shared storage. By default, none do. */
@@ -114,9 +121,16 @@ export function install(): void {
   installDiffCache();
 }
 
+/** From this seed on, every cluster begins with the default of `replication.synchronous`. */
+export const FIRST_DEFAULT_SEED = 20_000_000;
+
 export async function runSeed(seed: number, options: RunOptions): Promise<Outcome> {
   const isLarge = options.servers === null && isLargeSeed(seed);
-  return await runCluster(seed, isLarge ? { ...options, ...drawLargeLayout(seed) } : options);
+  const layout = isLarge ? { ...options, ...drawLargeLayout(seed) } : options;
+  return await runCluster(
+    seed,
+    seed >= FIRST_DEFAULT_SEED ? { ...layout, synchronous: null } : layout,
+  );
 }
 
 async function runCluster(seed: number, options: RunOptions): Promise<Outcome> {
@@ -181,6 +195,7 @@ export const checkersOf = (world: World, isOnlyBusy: boolean): readonly Checker[
   new Terms(),
   new NoFalseRollback(),
   new Durability(world),
+  new NoLoss(),
   new LastCopy(world),
   new ReportedLoss(),
   new Fitness(world),
@@ -294,7 +309,7 @@ export function specFor(random: Random, options: RunOptions): Spec {
       ...upstreams[`pg${String(index + 1)}`],
     })),
     switchover: { lagBytesMax: 16 * 1024 ** 2, timeoutMs: 10_000 },
-    replication: { synchronous },
+    replication: replicationOf(synchronous),
     failover: {
       mode: 'automatic',
       ttlMs,

@@ -12,7 +12,7 @@ export async function play(
   options: Partial<RunOptions> = {},
 ): Promise<string | null> {
   const { violation } = await runSeed(SEED, {
-    ...{ servers: 2, managers: ['n1', 'n2'], synchronous: null, ttlMs: 5_000 },
+    ...{ servers: 2, managers: ['n1', 'n2'], synchronous: false, ttlMs: 5_000 },
     ...{ faults: [], faultsMs: 0, trace: null },
     ...options,
     prelude: async (world) => {

@@ -20,7 +20,7 @@ async function play(
 ): Promise<Outcome> {
   const outcomes: Outcome[] = [];
   const { violation } = await runSeed(SEED, {
-    ...{ servers: 2, synchronous: null, ttlMs: 5_000, faults: [], faultsMs: 0, trace: null },
+    ...{ servers: 2, synchronous: false, ttlMs: 5_000, faults: [], faultsMs: 0, trace: null },
     prelude: async (world) => {
       const { scheduler } = world;
       await scheduler.runFor(45_000);

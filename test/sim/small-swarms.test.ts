@@ -248,14 +248,16 @@ describe('a small Swarm', function () {
   });
 
   for (const [managers, mode, synchronous, keepsWriting] of [
+    [TWO, 'automatic', false, true],
     [TWO, 'automatic', null, true],
     [TWO, 'automatic', PREFERRED, false],
     [['n1'], 'automatic', PREFERRED, true],
-    [['n2'], 'automatic', null, false],
-    [['n2'], 'manual', null, true],
+    [['n2'], 'automatic', false, false],
+    [['n2'], 'manual', false, true],
     [['n2'], 'manual', PREFERRED, false],
   ] as const) {
-    const replication = synchronous === null ? 'asynchronous' : 'synchronous';
+    const replication =
+      synchronous === false ? 'asynchronous' : (synchronous?.durability ?? 'default');
     it(`loses n2 as predicted (managers ${managers.join(', ')}; ${mode}; ${replication})`, async () => {
       expect(await play(checkPrediction(mode, keepsWriting), { managers, synchronous })).to.equal(
         null,

@@ -1,4 +1,4 @@
-/** Builders for simulated clusters. Unspecified values default to a healthy two-server cluster. */
+/** Builders for simulated clusters. Unspecified values default to a healthy asynchronous pair. */
 import { simulateInstances, simulateStep } from '../../src/core/model';
 import { decide, type Decision } from '../../src/core/decide';
 import { type Report } from '../../src/core/protocol';
@@ -7,6 +7,8 @@ import { type Spec } from '../../src/core/spec/spec';
 import { type ClusterState } from '../../src/core/state';
 
 export const NOW_MS = 1_000_000;
+
+export const ASYNCHRONOUS = { synchronous: null, isAsynchronous: true } as const;
 
 export function spec(changes: Partial<Spec> = {}): Spec {
   return {
@@ -20,7 +22,7 @@ export function spec(changes: Partial<Spec> = {}): Spec {
       { name: 'pg2', node: { hostname: 'n2' }, port: 5432 },
     ],
     switchover: { lagBytesMax: 16 * 1024 ** 2, timeoutMs: 10_000 },
-    replication: { synchronous: null },
+    replication: ASYNCHRONOUS,
     failover: {
       mode: 'manual',
       ttlMs: 5_000,
@@ -130,7 +132,10 @@ export const withDurability = (
   situation: ClusterSnapshot,
   synchronous: Spec['replication']['synchronous'],
 ): ClusterSnapshot =>
-  withState(withSpec(situation, { replication: { synchronous } }), { durability: synchronous });
+  withState(
+    withSpec(situation, { replication: synchronous === null ? ASYNCHRONOUS : { synchronous } }),
+    { durability: synchronous },
+  );
 
 export function withState(
   situation: ClusterSnapshot,

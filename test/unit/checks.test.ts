@@ -8,6 +8,7 @@ import {
   sortFindings,
   createFieldWarning,
 } from '../../src/core/spec/findings';
+import { type SyncReplicationSpec } from '../../src/core/spec/spec';
 import { type PostgresCluster, type Server } from '../../src/core/spec/generated';
 import { MANAGED_PARAMETER_NAMES } from '../../src/core/postgres/settings';
 import { document, server, withPostgres } from '../support/documents';
@@ -716,10 +717,7 @@ const trio = (changes: Partial<PostgresCluster['spec']>): PostgresCluster =>
 
 const synchronous = (
   number: number,
-  more: Omit<
-    NonNullable<PostgresCluster['spec']['replication']>['synchronous'] & {},
-    'number'
-  > = {},
+  more: Partial<SyncReplicationSpec> = {},
 ): Partial<PostgresCluster['spec']> => ({ replication: { synchronous: { number, ...more } } });
 
 const commits = (name: string, value: string | boolean): Partial<PostgresCluster['spec']> => ({
@@ -881,7 +879,10 @@ const AVAILABILITY: readonly Row[] = [
   },
   {
     name: 'synchronous_commit off with asynchronous replication',
-    document: withPostgres({ parameters: { synchronous_commit: 'off' } }),
+    document: document({
+      ...commits('synchronous_commit', 'off'),
+      replication: { synchronous: false },
+    }),
     findings: [],
   },
   {

@@ -309,8 +309,7 @@ pg1     primary  n1    running    3   -    192.0.2.1:5432
 pg2     standby  n2    streaming  3   0 B  192.0.2.2:5432
 
 paused by ada 3 min ago; resume with: pgswarm resume orders
-synchronous: commits are not currently guaranteed to be replicated to a
-  standby
+synchronous: recent commits may have only one copy
 
 data lost in term 1, 4 min ago: 1 transaction, 4.1 kB (0/5A2C1B0..0/5A2D210);
   the discarded WAL is saved in diverged/3-0-5A2C1B0 on pg1

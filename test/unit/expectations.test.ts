@@ -101,12 +101,17 @@ describe('estimated data loss', () => {
 
   it('is zero with required durability', () =>
     expect(computeReliabilityEstimates(synchronous('required')).loss.bytesMax).to.equal(0));
-  it('is unbounded with preferred durability', () => {
-    const { bytesMax, because } = computeReliabilityEstimates(synchronous('preferred')).loss;
-    expect(bytesMax).to.equal(null);
-    expect(because).to.match(
-      /^each commit waits for a standby as long as a standby is streaming; .*16MB/,
-    );
+  it('is zero with preferred durability, and by default', () => {
+    for (const each of [
+      synchronous('preferred'),
+      automatic({ replication: { synchronous: null } }),
+    ]) {
+      expect(computeReliabilityEstimates(each).loss).to.deep.equal({
+        bytesMax: 0,
+        because:
+          'each commit waits for a standby; while none is available, a failover that would lose data requires user confirmation',
+      });
+    }
   });
   it('includes roles and databases that override synchronous_commit', () => {
     const role = { name: 'feed', password: 'none', memberOf: [], connectionLimit: -1 } as const;

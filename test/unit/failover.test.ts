@@ -602,7 +602,7 @@ const CASES: readonly Case[] = [
     situation: withSpec(withState(answered, { sync: { ...sync, guaranteed: null } }), {
       replication: { synchronous: REQUIRED },
     }),
-    rule: 'failover-promote',
+    rule: 'failover-no-candidate',
   },
   {
     name: 'all synchronous standbys have answered, one is ahead',

@@ -186,7 +186,7 @@ describe('the predictions for a small Swarm', () => {
   it('do not offer manual mode alone if commits would still wait', async () => {
     const synchronous = { ...pairSpec, replication: PREFERRED };
     expect(buildQuorumWarning(plannedLayout(synchronous, nodesWith('n2')))?.remedies).to.include(
-      'manual` and remove `replication.synchronous`',
+      'manual` and set `replication.synchronous: false`',
     );
     expect(
       await cli(settledWith('n1 n2', running(synchronous)), 'simulate', 'orders', '--lose', 'n2'),

@@ -300,8 +300,7 @@ const CASES: readonly Case[] = [
     name: 'preferred, and no standby is streaming',
     situation: streaming(asked, {}),
     rule: 'sync-reduced',
-    because:
-      /wait for no standby, but the spec requires 1 synchronous standby\. Until enough standbys are streaming, a failover may lose/,
+    because: /^new commits have only one copy, on pg1\. No standby is promoted automatically/,
     reasons: ['SyncReduced'],
   },
   {
@@ -423,6 +422,18 @@ const CASES: readonly Case[] = [
       obeys: { ...asked.observation.reports['pg1']!.report.obeys!, task: 'stop' },
     }),
     rule: 'sync-reduced',
+  },
+  {
+    name: 'a cluster from before 0.6.0 names the setting',
+    situation: { ...on, state: { ...stateOf(on), usesDefaultDurability: undefined as never } },
+    rule: 'sync-default-adopt',
+    sync: stateOf(on).sync,
+  },
+  {
+    name: 'the only synchronous standby does not keep up',
+    situation: withPrimary(pairOn(ANY), { slowStandbys: ['pg2'] }),
+    rule: 'sync-change',
+    sync: { wanted: null, guaranteed: null, barrier: null },
   },
   {
     name: 'a role change is in progress',

@@ -65,16 +65,11 @@ describe('a server that is removed', () => {
 });
 
 describe('the quorum of a failover', () => {
-  const CASES: { guaranteed: SyncStandbySet | null; answered: string[]; missing: string }[] = [
+  const CASES: { guaranteed: SyncStandbySet; answered: string[]; missing: string }[] = [
     { guaranteed: set('1 of pg2'), answered: ['pg2'], missing: '' },
     { guaranteed: set('1 of pg2 pg3'), answered: ['pg2', 'pg3', 'pg4'], missing: '' },
     { guaranteed: set('2 of pg2 pg3'), answered: ['pg3'], missing: '' },
     { guaranteed: set('2 of pg2 pg3 pg4'), answered: ['pg4', 'pg2'], missing: '' },
-    {
-      guaranteed: null,
-      answered: ['pg2', 'pg3'],
-      missing: 'no standby has been confirmed to have all commits yet',
-    },
     {
       guaranteed: set('1 of pg2'),
       answered: ['pg3'],
@@ -551,10 +546,7 @@ describe('the transition protocol', () => {
     },
     'the failover quorum is one server too small': {
       quorum: (guaranteed, answered) =>
-        checkFailoverQuorum(
-          guaranteed && { ...guaranteed, number: guaranteed.number + 1 },
-          answered,
-        ),
+        checkFailoverQuorum({ ...guaranteed, number: guaranteed.number + 1 }, answered),
     },
   };
 

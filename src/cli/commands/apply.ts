@@ -6,6 +6,7 @@ import {
   computeReliabilityEstimates,
   type ReliabilityEstimates,
 } from '../../core/spec/expectations';
+import { withFormerDefault } from '../../core/replication/default-durability';
 import { hasErrors } from '../../core/spec/findings';
 import { validateClusterFile, printFindings } from '../documents';
 import { retryDuringElection } from '../election';
@@ -26,7 +27,7 @@ import {
   layoutAfterApply,
   plannedLayout,
 } from '../../core/what-if/quorum-loss';
-import { loadClusterWithSpec } from '../cluster';
+import { loadClusterWithSpec, readState } from '../cluster';
 import { describeRoleChangeRisk } from '../../core/swarm/other-services';
 import { warnOfOtherServices } from '../other-services';
 
@@ -188,7 +189,13 @@ async function estimate(
     present !== null && nodes.length > 1 && lacksManagerFaultTolerance(nodes)
       ? layoutAfterApply((await loadClusterWithSpec(ports, record)).view)
       : plannedLayout(record.spec, nodes);
-  return computeReliabilityEstimates(record.spec, null, layout);
+  const state =
+    present === null ? null : await readState(ports.connect().store, record.spec.cluster);
+  return computeReliabilityEstimates(
+    withFormerDefault(record.spec, state?.value ?? null),
+    null,
+    layout,
+  );
 }
 
 async function printResult(

@@ -26,6 +26,10 @@ import {
   type SpecProposal,
 } from '../proposal';
 import { layoutAfterApply } from '../../core/what-if/quorum-loss';
+import {
+  describeFormerDefault,
+  withFormerDefault,
+} from '../../core/replication/default-durability';
 import { forecastDeletions } from '../../core/retention/forecast';
 import { describeRoleChangeRisk } from '../../core/swarm/other-services';
 import { retryDuringElection } from '../election';
@@ -59,6 +63,8 @@ export async function run(ports: CliPorts, options: PlanOptions): Promise<ExitCo
     }
     printPlan(ports, planned.proposal, planned.plan);
     output.print(`\n${formatReliabilityEstimates(planned.expected, output.paint)}`);
+    const pending = describeFormerDefault(planned.known.view);
+    if (pending !== null) output.print(`\n${wrapText(pending, 0)}`);
   }
   for (const { known } of plans) {
     if (known.operatorError !== null) {
@@ -85,7 +91,7 @@ async function planFile(ports: CliPorts, file: string): Promise<FilePlan | null>
   const before = (proposal.present ?? proposal.record.spec).postgres.parameters;
   const plan = planReconciliation(simulateParameterChange(known.situation, before));
   const expected = computeReliabilityEstimates(
-    proposal.record.spec,
+    withFormerDefault(proposal.record.spec, known.situation.state),
     smallestDataVolumeBytes(known.view),
     layoutAfterApply(known.view),
   );

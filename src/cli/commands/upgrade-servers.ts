@@ -6,6 +6,11 @@ import { type ClusterView } from '../../core/situation';
 import { isClusterRunningAsDeclared } from '../../core/status';
 import { loadCluster, type LoadedCluster } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import {
+  adoptDefaultDurability,
+  hasFormerDefault,
+} from '../../core/replication/default-durability';
+import { isOperatorNewer } from '../operator-support';
 import { type CliPorts } from '../ports';
 import { assertImagePostgresVersion } from '../image-version';
 import { submitRequest } from '../submit-request';
@@ -31,6 +36,7 @@ export async function run(
   const { output } = ports;
   const { view } = await loadCluster(ports, cluster);
   if (view.spec.image !== null) {
+    if (options.image === undefined && (await adoptDefault(ports, view))) return EXIT_SUCCESS;
     const sentence = `The cluster file for ${cluster} pins the server image to ${view.spec.image}. To upgrade, change spec.image and apply the file.`;
     throw createCommandError('ImageDeclared', sentence);
   }
@@ -42,6 +48,8 @@ export async function run(
       'Could not determine the image: the operator is not installed. Specify an image with --image.',
     );
   }
+  await assertImagePostgresVersion(ports, image, view.spec);
+  await adoptDefault(ports, view);
   const before = currentServerImage(view);
   if (
     before !== null &&
@@ -56,7 +64,6 @@ export async function run(
     }
     return EXIT_SUCCESS;
   }
-  await assertImagePostgresVersion(ports, image, view.spec);
   await submitRequest(ports, cluster, {
     verb: 'upgrade',
     message: `${ports.user} requested a server upgrade from ${before ?? 'an unknown image'} to ${image}`,
@@ -72,6 +79,22 @@ export async function run(
       : `The servers in ${cluster} are running ${image}.`,
   );
   return EXIT_SUCCESS;
+}
+
+/** Gives a cluster from before 0.6.0 the current default of `replication.synchronous`. */
+async function adoptDefault(ports: CliPorts, view: ClusterView): Promise<boolean> {
+  const { spec } = view.situation.record;
+  if (!hasFormerDefault(spec, view.situation.state) || !(await isOperatorNewer(ports, '0.5')))
+    return false;
+  await submitRequest(ports, spec.cluster, {
+    verb: 'upgrade',
+    message: `${ports.user} made synchronous replication the default`,
+    grant: adoptDefaultDurability,
+  });
+  ports.output.note(
+    'From now on, commits wait for a standby that could be promoted automatically, if there is one. To return to asynchronous replication, set replication.synchronous to false.',
+  );
+  return true;
 }
 
 const currentServerImage = ({ state, swarm }: ClusterView): string | null => {

@@ -64,8 +64,11 @@ const SUPERUSER_FIELD = 'spec.postgres.networkSuperuser.';
 /** The key of a text that is shown under the path of its parent. */
 const SUMMARY = '';
 
-const toFileLayout = ({ servers, roles, bootstrap, ...others }: Spec): object => ({
+const toFileLayout = ({ servers, roles, bootstrap, replication, ...others }: Spec): object => ({
   ...others,
+  replication: {
+    synchronous: replication.isAsynchronous === true ? false : replication.synchronous,
+  },
   servers: servers.map(({ late, ...server }) => ({ ...server, ...late })),
   roles: roles?.map(withoutSuperuserDefaults),
   bootstrap:

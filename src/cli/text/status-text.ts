@@ -288,7 +288,7 @@ function requestText({ to, by, at, acceptsLoss }: PromotionRequest, now: Date): 
 function synchronousText({ wanted, guaranteed }: SyncReplicationStatus): string {
   const fact =
     guaranteed === null
-      ? 'commits are not currently guaranteed to be replicated to a standby'
+      ? 'recent commits may have only one copy'
       : `every acknowledged commit is replicated to ${guaranteed}`;
   if (wanted === guaranteed) return `synchronous: ${fact}`;
   return `synchronous: ${fact}; changing to ${wanted ?? 'asynchronous replication'}`;

@@ -46,9 +46,13 @@ function writeObstacle(
   { getRuleFailure }: ConditionCheckContext,
 ): ConditionCheckResult | null {
   if (getRuleFailure('Synchronous')?.reason === 'SyncStandbyMissing') {
+    const advice =
+      view.spec.replication.synchronous?.durability === 'required'
+        ? '. If none can be recovered, set replication.synchronous.durability to preferred, and run pgswarm apply'
+        : '';
     return createFailedResult(
       'WritesBlocked',
-      `commits on ${name} are waiting for a synchronous standby${describeHeldStandbys(view)}. If none can be recovered, set replication.synchronous.durability to preferred, and run pgswarm apply`,
+      `commits on ${name} are waiting for a synchronous standby${describeHeldStandbys(view)}${advice}`,
     );
   }
   if (report?.dataVolume?.stage === 'full') {

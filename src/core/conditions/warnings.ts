@@ -9,6 +9,7 @@ import { describeDisabledSubscription } from '../restore/inherited-subscriptions
 import { describeOutdatedRecoveryFile } from '../recovery/freshness';
 import { listEndpointWarnings } from '../endpoint/health';
 import { describeUnavailableFailover } from '../failover/readiness';
+import { describeFormerDefault } from '../replication/default-durability';
 import { type Reason } from '../reasons';
 
 export interface ClusterWarning {
@@ -67,8 +68,11 @@ const listServerWarnings = (
   });
 
 function checkFailover(view: ClusterView): readonly ClusterWarning[] {
-  const message = describeUnavailableFailover(view);
-  return message === null ? [] : [{ reason: 'FailoverUnavailable', message }];
+  const warnings = [
+    { reason: 'FailoverUnavailable', message: describeUnavailableFailover(view) },
+    { reason: 'AsynchronousByDefault', message: describeFormerDefault(view) },
+  ] as const;
+  return warnings.flatMap(({ reason, message }) => (message === null ? [] : [{ reason, message }]));
 }
 
 function checkDatabase({ primary, spec, state }: ClusterView): readonly ClusterWarning[] {

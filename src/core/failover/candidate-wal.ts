@@ -104,23 +104,30 @@ export function checkDataLoss(
   if (isBeforeCutover(view.state, position)) return BEFORE_CUTOVER;
   if (hasReceivedCleanShutdown(candidate, view)) return null;
   const holders = getCommitHolders(sync);
+  const mayLose = holders === null && view.spec.replication.isAsynchronous === true;
   if (
     !hasStartOfTerm(candidate, view.state) &&
-    (holders !== null || !mayLagBehindStart(candidate, view.state))
+    !(mayLose && mayLagBehindStart(candidate, view.state))
   ) {
     return 'the server lacks WAL that the new primary had when it was chosen';
   }
   if (isUnpromoted(view) && view.state.change?.phase === 'promoting') return null;
-  // Replication counts as asynchronous until a higher durability has taken effect.
-  const isAsynchronous = sync.wanted === null || view.spec.replication.synchronous === null;
-  if (isAsynchronous && holders === null) {
-    return checkAsynchronousLoss(candidate, view);
-  }
+  if (mayLose) return checkAsynchronousLoss(candidate, view);
+  if (holders === null) return describeUnprotectedCommits(position, view);
   const quorum = checkFailoverQuorum(
     holders,
     standbys.map((other) => other.server.name),
   );
   return quorum.isMet ? checkMostAdvanced(candidate, standbys, view.state) : quorum.missing;
+}
+
+function describeUnprotectedCommits(position: Position, view: ClusterView): string {
+  const known = lastKnownPrimaryPosition(view);
+  const bytes =
+    known === null ? null : bytesBehind(position, known, { diverged: null, unknown: null });
+  const amount =
+    bytes === null || bytes <= 0 ? 'an unknown amount' : `at least ${formatSize(bytes)}`;
+  return `the standby may lack commits that ${view.state.primary ?? 'the primary'} acknowledged without it (${amount} of WAL), so promotion requires --accept-data-loss`;
 }
 
 function checkAsynchronousLoss(candidate: FailoverCandidate, view: ClusterView): string | null {

@@ -5,7 +5,7 @@ import { type ClusterView } from '../situation';
 export const DEFAULT_FAILOVER_PRIORITY = 100;
 
 /** Returns a server's failover priority. A delayed standby always has priority 0. */
-export function failoverPriority(server: string, { spec }: ClusterView): number {
+export function failoverPriority(server: string, { spec }: Pick<ClusterView, 'spec'>): number {
   const isDelayedStandby = spec.servers.some(
     (each) => each.name === server && hasDelayedReplay(each),
   );

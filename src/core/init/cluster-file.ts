@@ -117,7 +117,7 @@ function renderReplication({ isSynchronous, nodes }: NewClusterPlan): readonly s
   }
   return nodes.length === 1
     ? ['    # A single server cannot fail over. Add servers on other nodes for high availability.']
-    : ['    # Replication is asynchronous, so a failover can lose the most recent commits.'];
+    : ['    # A standby is promoted automatically only if it has every acknowledged commit.'];
 }
 
 const formatMegabytes = (mb: number): string => (mb % 1024 === 0 ? `${mb / 1024}GB` : `${mb}MB`);

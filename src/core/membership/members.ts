@@ -18,7 +18,7 @@ export function withActiveMembers(spec: Spec, state: ClusterState): Spec {
   const synchronous = getActiveDurability(spec.replication.synchronous, state);
   const removed = listRemovedMembers(spec, state);
   const declared = spec.servers.map((server) =>
-    synchronous !== null && isDelayPostponed(server, state) ? withoutDelay(server) : server,
+    isDelayPostponed(server, state) ? withoutDelay(server) : server,
   );
   const isSame = removed.length === 0 && declared.every((each, at) => each === spec.servers[at]);
   if (isSame && synchronous === spec.replication.synchronous) return spec;

@@ -162,6 +162,8 @@ export interface PrimaryReport {
   /** `pg_current_wal_flush_lsn()`. */
   readonly lsn: Lsn;
   readonly standbys: readonly StreamingStandby[];
+  /** The standbys that have recently been silent or persistently behind; absent if none. */
+  readonly slowStandbys?: readonly string[];
   /**
    * The value of `synchronous_standby_names`; null during the first second after PostgreSQL starts
    * or reloads its configuration.

@@ -35,13 +35,17 @@ export function syncStateForNewPrimary(view: ClusterView, primary: string): Sync
  * Returns the standbys that are eligible to be synchronous. Diverged standbys are excluded, because
  * their acknowledgments cannot be trusted and they are about to be recloned. They are included only
  * if durability is `required` and there is no other standby, because PostgreSQL rejects an empty
- * list.
+ * list. By default, commits wait only for standbys that could be promoted automatically.
  */
 export function eligibleSyncStandbys(
-  { servers, spec }: ClusterView,
+  view: ClusterView,
   primary: string | null,
 ): readonly ServerView[] {
-  const standbys = servers.filter((each) => each.name !== primary && !hasDelayedReplay(each.spec));
+  const { servers, spec, situation } = view;
+  const isDeclared = situation.record.spec.replication.synchronous !== null;
+  const standbys = servers
+    .filter((each) => each.name !== primary && !hasDelayedReplay(each.spec))
+    .filter(({ name }) => isDeclared || failoverPriority(name, view) > 0);
   const consistent = standbys.filter(({ report }) => report?.strayLsn === undefined);
   const mustWait = spec.replication.synchronous?.durability === 'required';
   return consistent.length === 0 && mustWait ? standbys : consistent;
@@ -69,7 +73,8 @@ export function toSyncCandidate(
 ): SyncCandidate {
   const { name } = server;
   const row = primary?.standbys.find((standby) => standby.server === name) ?? null;
-  const isStreaming = row?.state === 'streaming' && !hasPersistentDiskFault(server);
+  const isSlow = primary?.slowStandbys?.includes(name) === true;
+  const isStreaming = row?.state === 'streaming' && !isSlow && !hasPersistentDiskFault(server);
   return {
     name,
     priority: failoverPriority(name, view),

@@ -114,12 +114,9 @@ export interface FailoverQuorum {
  * that many members may be unresponsive.
  */
 export function checkFailoverQuorum(
-  guaranteed: SyncStandbySet | null,
+  guaranteed: SyncStandbySet,
   answered: readonly string[],
 ): FailoverQuorum {
-  if (guaranteed === null) {
-    return { isMet: false, missing: 'no standby has been confirmed to have all commits yet' };
-  }
   const { number, names } = guaranteed;
   const unresponsive = names.filter((name) => !answered.includes(name));
   const needed = Math.max(names.length - number + 1, 1);

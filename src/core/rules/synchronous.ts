@@ -4,6 +4,8 @@
  * and report progress.
  */
 import { preferredUpstream } from '../replication/cascade';
+import { adoptDefaultDurability, omitsDurability } from '../replication/default-durability';
+import { isInUpdateWindow } from '../swarm/image';
 import { type PrimaryReport } from '../protocol';
 import { laterOverrideNotice } from '../rollback/ledger';
 import { getRecordTermHistory } from '../rollback/lineage';
@@ -83,8 +85,28 @@ function mayPredateOverrideNotice({ primary, state }: ClusterView): boolean {
   return (primary?.report?.ledger?.lineage.revision ?? 0) <= state.overrideNotice.afterRevision;
 }
 
-const declaredOf = ({ situation }: ClusterView): SyncReplicationSpec | null =>
-  situation.record.spec.replication.synchronous;
+const declaredOf = ({ situation, spec }: ClusterView): SyncReplicationSpec | null =>
+  situation.record.spec.replication.synchronous ?? spec.replication.synchronous;
+
+/** Whether too few of the synchronous standbys are streaming promptly for commits to complete. */
+export function isWaitingInVain(view: ClusterView): boolean {
+  const { names = [], number = 0 } = view.state.sync.wanted ?? {};
+  const members = view.servers.filter(({ name }) => names.includes(name));
+  return (
+    members.filter((each) => toSyncCandidate(each, view, reportOf(view)).isStreaming).length <
+    number
+  );
+}
+
+/** Why a cluster from before 0.6.0 gets the default now, or null if it does not. */
+function findAdoptionCause({ state, situation, spec }: ClusterView): string | null {
+  if (state.usesDefaultDurability === true) return null;
+  if (!omitsDurability(situation.record.spec))
+    return 'the cluster file sets replication.synchronous';
+  const { window } = spec.update;
+  const isOpen = window !== undefined && isInUpdateWindow(window, situation.now);
+  return isOpen ? 'the update window is open' : null;
+}
 
 /** The durability is recorded together with the guarantee, which the next role change resets. */
 const withGuarantee = (view: ClusterView, sync: SyncReplicationState): ClusterState => ({
@@ -171,6 +193,19 @@ export const syncOverrideRules: readonly Rule[] = [
 ];
 
 export const synchronousReplicationRules: readonly Rule[] = [
+  rule<string>({
+    id: 'sync-default-adopt',
+    section: 'synchronous',
+    about:
+      'Makes synchronous replication the default of a cluster from before 0.6.0, during its update window or once its file names the setting.',
+    when: findAdoptionCause,
+    because: (cause) => cause,
+    steps: (cause, { state }) =>
+      buildStateUpdateSteps(adoptDefaultDurability(state), {
+        summary: 'make synchronous replication the default',
+        message: `synchronous replication is now the default, because ${cause}`,
+      }),
+  }),
   rule<SyncReplicationState>({
     id: 'sync-change',
     section: 'synchronous',
@@ -249,7 +284,7 @@ export const synchronousReplicationRules: readonly Rule[] = [
           ? `as soon as ${step.behind.join(' or ')} has caught up`
           : `once ${view.state.primary ?? 'the primary'} has applied the new synchronous_standby_names`;
       const meanwhile =
-        getCommitHolders(view.state.sync) === null && view.spec.replication.synchronous !== null
+        getCommitHolders(view.state.sync) === null && view.spec.replication.isAsynchronous !== true
           ? '; until then, failover requires manual intervention'
           : '';
       return `every commit will be replicated to ${describeSyncSet(wanted)} ${until}${meanwhile}`;
@@ -284,8 +319,14 @@ export const synchronousReplicationRules: readonly Rule[] = [
       const number = isCounted ? (declared?.number ?? 0) : 0;
       return state.primary !== null && (state.sync.wanted?.number ?? 0) < number ? number : null;
     },
-    because: (number, { state }) =>
-      `commits currently wait for ${describeSyncSet(state.sync.wanted)}, but the spec requires ${formatCount(number, 'synchronous standby')}. Until enough standbys are streaming, a failover may lose acknowledged commits`,
+    because: (number, { state, primary }) => {
+      const slow = primary?.asPrimary?.slowStandbys?.join(' and ');
+      const cause = slow === undefined ? '' : `; ${slow} did not keep up`;
+      const resume = state.paused === null ? '' : ` after pgswarm resume ${state.cluster}`;
+      return state.sync.wanted === null
+        ? `new commits have only one copy, on ${state.primary ?? ''}${cause}. No standby is promoted automatically until one has caught up${resume}`
+        : `commits wait for ${describeSyncSet(state.sync.wanted)}, but the spec requires ${formatCount(number, 'synchronous standby')}${cause}`;
+    },
     condition: notSynchronous('SyncReduced'),
   }),
 ];

@@ -8,7 +8,7 @@ import {
   declaresDelayedStandby,
   delayedStandbyNames,
 } from './delayed-checks';
-import type { SpecDraft } from './draft';
+import { readSynchronous, type SpecDraft } from './draft';
 import {
   createFieldError,
   fieldPath,
@@ -50,7 +50,7 @@ function namesOf({ servers }: SpecDraft): readonly string[] | null {
 
 function checkNumber({ servers, replication }: SpecDraft): ValidationFinding[] {
   const at = 'spec.replication.synchronous.number';
-  const { number, durability } = replication?.synchronous ?? {};
+  const { number, durability } = readSynchronous(replication?.synchronous) ?? {};
   if (number === undefined || servers === undefined || servers.length === 0) return [];
   const standbys = servers.filter((server) => !declaresDelayedStandby(server)).length - 1;
   if (standbys < 0) return [];
@@ -81,8 +81,10 @@ function tooMany(at: string, number: number, standbys: number): ValidationFindin
  * and per-database overrides are intentionally ignored here, because `pgswarm plan` reports the
  * risk that they pose.
  */
-function checkCommits({ replication, postgres }: SpecDraft): ValidationFinding[] {
-  if (replication?.synchronous === undefined) return [];
+function checkCommits(spec: SpecDraft): ValidationFinding[] {
+  const { replication, postgres, servers = [], sharedStorage } = spec;
+  if (replication?.synchronous === false || servers.length < 2 || sharedStorage !== undefined)
+    return [];
   return Object.entries(postgres?.parameters ?? {}).flatMap(([name, value]) => {
     if (name.toLowerCase() !== 'synchronous_commit' || value === undefined) return [];
     const text = formatParameterValue(value).toLowerCase();

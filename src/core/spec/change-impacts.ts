@@ -76,12 +76,21 @@ function offSiteChanged(before: Spec, after: Spec): readonly SpecChangeImpact[] 
 }
 
 function protectionReduced(before: Spec, after: Spec): readonly SpecChangeImpact[] {
-  const isSafe = ({ replication: { synchronous } }: Spec): boolean =>
-    synchronous?.durability === 'required';
+  const isRequired = ({ replication }: Spec): boolean =>
+    replication.synchronous?.durability === 'required';
+  const becomesAsynchronous =
+    before.replication.isAsynchronous !== true && after.replication.isAsynchronous === true;
   const hasAutomaticFailover = ({ failover }: Spec): boolean => failover.mode === 'automatic';
   return [
-    ...(isSafe(before) && !isSafe(after)
+    ...(becomesAsynchronous
       ? [reversibleConsequence('after this change, a failover may lose acknowledged commits')]
+      : []),
+    ...(isRequired(before) && !isRequired(after) && !becomesAsynchronous
+      ? [
+          reversibleConsequence(
+            'after this change, commits have only one copy while no standby is available',
+          ),
+        ]
       : []),
     ...(hasAutomaticFailover(before) && !hasAutomaticFailover(after)
       ? [

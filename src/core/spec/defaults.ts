@@ -12,6 +12,7 @@ import {
   type RemoteArchive,
   type RestoreSource,
 } from './generated';
+import { readSynchronous } from './draft';
 import { ROTATING_LOG_DRIVER, LOG_ROTATION_OPTIONS } from '../swarm/user-settings';
 import { buildBootstrapRestoreConfig } from '../restore/bootstrap';
 import { parseDuration, parseSize, type ParsedQuantity } from './quantities';
@@ -55,7 +56,7 @@ export function applySpecDefaults(
   const switchover = { ...DEFAULTS.switchover, ...spec.switchover };
   const failover = { ...DEFAULTS.failover, ...spec.failover };
   const archive = { ...DEFAULTS.archive, ...spec.archive };
-  const synchronous = spec.replication?.synchronous;
+  const synchronous = readSynchronous(spec.replication?.synchronous);
   const declared = declaredObjects(spec, postgres.owner);
   return {
     cluster: metadata.name,
@@ -86,6 +87,7 @@ export function applySpecDefaults(
     replication: {
       synchronous:
         synchronous === undefined ? null : { ...DEFAULTS.replication.synchronous, ...synchronous },
+      ...(spec.replication?.synchronous === false ? { isAsynchronous: true as const } : {}),
     },
     switchover: {
       lagBytesMax: valueOf(parseSize(switchover.maxLag)),

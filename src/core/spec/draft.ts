@@ -12,6 +12,15 @@ export type ClusterFileDraft<T> = T extends readonly (infer Item)[]
     : T;
 
 export type SpecDraft = ClusterFileDraft<PostgresCluster['spec']>;
+
+/** Returns the standbys that `replication.synchronous` declares, or undefined if it declares none. */
+export function readSynchronous<T extends object>(
+  setting: T | boolean | undefined,
+): T | { readonly number: 1; readonly durability?: never } | undefined {
+  if (setting === false) return undefined;
+  return setting === true ? { number: 1 } : setting;
+}
+
 export type ScheduleDraft = NonNullable<
   NonNullable<NonNullable<SpecDraft['backup']>['schedules']>[number]
 >;

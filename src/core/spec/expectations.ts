@@ -4,6 +4,7 @@
  * compares them with the results of `npm run bench:failover`.
  */
 import { DEFAULT_FAILOVER_PRIORITY } from '../failover/priority';
+import { resolveReplication } from '../replication/default-durability';
 import { hasDelayedReplay } from '../replication/delayed';
 import { LEADERSHIP_TIMING } from '../failover/leadership';
 import { computeLeaseTimings } from '../failover/lease';
@@ -118,7 +119,7 @@ export function computeReliabilityEstimates(
     outages: outages.filter(({ fault }) => canFailOver(fault, layout)),
     caveat: caveatOf(spec, successors, hasCandidateOnOtherNode) ?? quorumCaveat(layout),
     ...(quorum === null ? {} : { quorum }),
-    loss: estimateLoss(spec, isAutomatic),
+    loss: estimateLoss(spec, isAutomatic, layout),
     wal: estimateWalSpace(spec, dataVolumeBytes),
     archive: estimateArchiveSpace(spec),
   };
@@ -262,36 +263,37 @@ export function describeSharedStorageDataLoss(spec: Spec): string {
   return `${usual}. If the primary's machine freezes or its storage hangs until the lease expires, any commits that the primary acknowledges after resuming are silently lost`;
 }
 
-function estimateLoss(spec: Spec, isAutomatic: boolean): DataLossEstimate {
+function estimateLoss(
+  spec: Spec,
+  isAutomatic: boolean,
+  layout: ClusterLayout | null,
+): DataLossEstimate {
   if (spec.sharedStorage !== undefined) {
     return { bytesMax: null, because: describeSharedStorageDataLoss(spec) };
   }
-  const { synchronous } = spec.replication;
-  const asynchronousLoss = lossOfAsynchronous(spec, isAutomatic);
-  if (synchronous === null) return asynchronousLoss;
+  if (spec.replication.isAsynchronous === true) return lossOfAsynchronous(spec, isAutomatic);
+  const { synchronous } = resolveReplication(spec, null, layout?.nodes);
+  if (synchronous === null) return NEEDS_CONFIRMATION;
   const { number, durability } = synchronous;
   const awaited = pluralize(number, 'a standby', `${number} standbys`);
+  const otherwise =
+    durability === 'required' ? '' : `; while none is available, ${NEEDS_CONFIRMATION.because}`;
   const uncovered = describeAsyncCommitRisk(spec);
-  if (uncovered !== null) {
-    const while_ = durability === 'required' ? '' : ' as long as a standby is streaming';
-    return {
-      bytesMax: null,
-      because: `${uncovered}; all other commits wait for ${awaited}${while_}`,
-    };
-  }
-  const because = `each commit waits for ${awaited}`;
-  return durability === 'required'
-    ? { bytesMax: 0, because }
+  return uncovered === null
+    ? { bytesMax: 0, because: `each commit waits for ${awaited}${otherwise}` }
     : {
-        ...asynchronousLoss,
-        because: `${because} as long as a standby is streaming; otherwise, ${asynchronousLoss.because}`,
+        bytesMax: null,
+        because: `${uncovered}; all other commits wait for ${awaited}${otherwise}`,
       };
 }
 
+const NEEDS_CONFIRMATION = {
+  bytesMax: 0,
+  because: 'a failover that would lose data requires user confirmation',
+};
+
 function lossOfAsynchronous({ failover }: Spec, isAutomatic: boolean): DataLossEstimate {
-  if (!isAutomatic) {
-    return { bytesMax: 0, because: 'a failover that would lose data requires user confirmation' };
-  }
+  if (!isAutomatic) return NEEDS_CONFIRMATION;
   const partitionWindow = formatDuration(computeLeaseTimings(failover.ttlMs).exitDeadlineMs);
   const known = `up to ${formatSize(failover.lagBytesMax)} of WAL (failover.maxLag)`;
   const because = `${known}, plus up to ${partitionWindow} of commits if a network partition isolates the primary`;

@@ -422,22 +422,24 @@ export interface PostgresCluster {
      */
     replication?: {
       /**
-       * Enables synchronous replication, in which a commit is acknowledged only after standbys have flushed it to disk. If omitted, replication is asynchronous.
+       * The standbys that must flush a commit to disk before it is acknowledged. If omitted, commits wait for one of the standbys that could be promoted automatically, with `durability: preferred`. `true` means `{ number: 1 }`. `false` selects asynchronous replication, in which an automatic failover can lose commits.
        */
-      synchronous?: {
-        /**
-         * How synchronous standbys are chosen. With `any`, commits wait for any `number` standbys. With `first`, commits wait for the standbys with the highest `failover.priorities`.
-         */
-        mode?: 'any' | 'first';
-        /**
-         * Number of standbys that must confirm a commit before it is acknowledged.
-         */
-        number: number;
-        /**
-         * Behavior when too few standbys are available. With `required`, writes block. With `preferred`, writes continue, but a failover during that period may lose them.
-         */
-        durability?: 'required' | 'preferred';
-      };
+      synchronous?:
+        | {
+            /**
+             * How synchronous standbys are chosen. With `any`, commits wait for any `number` standbys. With `first`, commits wait for the standbys with the highest `failover.priorities`.
+             */
+            mode?: 'any' | 'first';
+            /**
+             * Number of standbys that must confirm a commit before it is acknowledged.
+             */
+            number: number;
+            /**
+             * Behavior when too few standbys are available. With `required`, writes block. With `preferred`, writes continue, but no standby is promoted automatically until one has caught up.
+             */
+            durability?: 'required' | 'preferred';
+          }
+        | boolean;
     };
     /**
      * Limits for a switchover (a planned change of primary).

@@ -74,7 +74,7 @@ function checkStandbys({ servers, replication, endpoint }: SpecDraft): Validatio
             ],
       ),
     ),
-    ...(replication?.synchronous === undefined
+    ...((replication?.synchronous ?? false) === false
       ? []
       : [
           createFieldError(

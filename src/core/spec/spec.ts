@@ -27,8 +27,10 @@ export interface Spec {
     readonly timeoutMs: number;
   };
   readonly replication: {
-    /** The synchronous replication settings, or null for asynchronous replication. */
+    /** Null if the file names no synchronous standbys. See `resolveReplication` for the default. */
     readonly synchronous: SyncReplicationSpec | null;
+    /** Set for `synchronous: false`. Only then may an automatic failover lose commits. */
+    readonly isAsynchronous?: true;
   };
   readonly failover: {
     readonly mode: 'manual' | 'automatic';

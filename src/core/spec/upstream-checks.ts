@@ -1,7 +1,7 @@
 /** Checks that each `upstream` chain reaches the primary through standbys that can forward WAL. */
 import { getUpstreamChain } from '../replication/tree';
 import { declaresDelayedStandby } from './delayed-checks';
-import type { SpecDraft } from './draft';
+import { readSynchronous, type SpecDraft } from './draft';
 import {
   createFieldError,
   quoteForMessage,
@@ -100,7 +100,7 @@ function checkDirect(spec: SpecDraft, servers: readonly NamedServer[]): Validati
     ({ name }) => getUpstreamChain(name, { primary, servers }).length === 0,
   );
   const candidates = direct.filter(({ name }) => failover?.priorities?.[name] !== 0);
-  const number = replication?.synchronous?.number ?? 1;
+  const number = readSynchronous(replication?.synchronous)?.number ?? 1;
   if (direct.length === standbys.length || candidates.length >= number) return [];
   const needed = pluralize(number, 'one failover candidate', `${number} failover candidates`);
   const who = candidates.map(({ name }) => name).join(' and ') || 'none';

@@ -48,7 +48,7 @@ function describeEffect({ obstacles }: CriticalNode, primary: string): string {
 function describeAlternatives({ hostname, obstacles }: CriticalNode): readonly string[] {
   const changes = [
     ...(obstacles.includes('lease') ? ['set `failover.mode: manual`'] : []),
-    ...(obstacles.includes('synchronous') ? ['remove `replication.synchronous`'] : []),
+    ...(obstacles.includes('synchronous') ? ['set `replication.synchronous: false`'] : []),
   ];
   if (changes.length === 0) return [];
   return [`Alternatively, ${changes.join(' and ')} to keep accepting writes without ${hostname}.`];

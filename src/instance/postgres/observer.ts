@@ -18,6 +18,13 @@ import { errorMessage } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import { along } from '../../core/postgres/position';
 import { type PrimaryReport, type StandbyReport } from '../../core/protocol';
+import {
+  isAnyOverdue,
+  NO_PACES,
+  OVERDUE_POLL_MS,
+  reportSlowStandbys,
+  trackPaces,
+} from '../../core/replication/slow-standbys';
 import { MissedSwitchDetector } from './missed-switch';
 import { ReceivedPositionTracker } from './received-position';
 import { ReplayTimelineTracker } from './replay-timeline';
@@ -87,6 +94,7 @@ export class PostgresObserver {
   /** The upstream's highest LSN observed since the server started. */
   #upstreamLsn: Lsn | null = null;
   #upstreamTimeline = 0;
+  #paces = NO_PACES;
   #beganAtMs = 0;
   #lastNotified = '';
   #notifiedAtMs = -Infinity;
@@ -168,6 +176,7 @@ export class PostgresObserver {
     this.#received = new ReceivedPositionTracker();
     this.#upstreamLsn = null;
     this.#upstreamTimeline = 0;
+    this.#paces = NO_PACES;
     await this.observe();
     void this.#observeUntilEnded(this.#run.signal);
   }
@@ -190,6 +199,8 @@ export class PostgresObserver {
       if (details !== null) this.#slotCopies.triggerSync(sample, details);
       const running = await this.#trackTimeline(sample);
       if (running === null) return;
+      if (running.state === 'primary')
+        this.#paces = trackPaces(this.#paces, running, performance.now());
       const { freeBytes, connections, version } = this.#details ?? {};
       const observed = {
         ...running,
@@ -202,6 +213,7 @@ export class PostgresObserver {
         timeline: this.#timeline,
         ...this.#trackStandbyLsns(running),
         ...this.#providedOn(running),
+        ...reportSlowStandbys(this.#paces),
       };
       this.#queryFailure = null;
       if (!this.#shouldNotify()) return;
@@ -336,7 +348,7 @@ export class PostgresObserver {
     }
     const everyMs = this.isStreaming
       ? Math.max(this.#intervalMs, STREAMING_POLL_MS)
-      : this.#intervalMs;
+      : Math.min(this.#intervalMs, isAnyOverdue(this.#paces) ? OVERDUE_POLL_MS : Infinity);
     if (this.hasSeenReload) return alignDelay(everyMs);
     return Math.min(everyMs, Math.max(0, this.#reloadedAtMs - performance.now()));
   }

@@ -1,4 +1,4 @@
-/** S6: the operator takes no steps on a paused cluster, except to withdraw a broken guarantee. */
+/** S6: the operator takes no steps on a paused cluster, except to withdraw a broken guarantee or to release waiting commits. */
 import { isDeepStrictEqual } from 'node:util';
 import { initialSyncState } from '../../../src/core/replication/sync';
 import { type ClusterState } from '../../../src/core/state';
@@ -15,6 +15,7 @@ export class Paused implements Checker {
       if (situation.state?.paused == null || decision.steps.length === 0) return null;
       const { state } = situation;
       if (decision.steps.every((step) => onlyWithdrawsGuarantee(step, state))) return null;
+      if (decision.steps.every((step) => onlyGivesUpStandby(step, state))) return null;
       return `${decision.rule} has steps although the cluster is paused`;
     }
     if (happening.kind !== 'state') return null;
@@ -39,6 +40,17 @@ function onlyWithdrawsGuarantee(step: ReconcileStep, before: ClusterState): bool
     sync,
   };
   return !isDeepStrictEqual(sync, before.sync) && isDeepStrictEqual(step.next, expected);
+}
+
+/** Commits stop waiting for a standby, and nothing else changes. */
+function onlyGivesUpStandby(step: ReconcileStep, before: ClusterState): boolean {
+  if (step.kind !== 'record') return false;
+  const { events, lineage, sync } = step.next;
+  const isGivenUp = before.sync.wanted?.names.some(
+    (name) => sync.wanted?.names.includes(name) !== true,
+  );
+  const expected = { ...before, events, ...(lineage && { lineage }), sync };
+  return isGivenUp === true && isDeepStrictEqual(step.next, expected);
 }
 
 const roleOf = ({ term, primary, change }: ClusterState): string =>

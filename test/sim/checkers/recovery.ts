@@ -74,13 +74,33 @@ function missingOfSettings(world: World): string | null {
   return late === undefined ? null : `the settings of ${late.name} differ from the spec`;
 }
 
-function missingOfContract({ state, spec, swarm }: World): string | null {
+/** The number of standbys that commits should wait for, according to the manual. */
+export function countAwaitedStandbys(world: World): number {
+  const { replication, failover, servers, sharedStorage } = world.spec;
+  if (replication.synchronous !== null) return replication.synchronous.number;
+  const isAutomatic = failover.mode === 'automatic' && sharedStorage === undefined;
+  if (replication.isAsynchronous === true || !isAutomatic) return 0;
+  const primary = world.state?.primary ?? '';
+  const standbys = servers
+    .filter(
+      ({ name, late }) => name !== primary && late === undefined && failover.priorities[name] !== 0,
+    )
+    .map(({ name }) => name);
+  const nodes = new Set([primary, ...standbys].map((name) => world.server(name)?.node));
+  const managers = world.nodes.filter(({ name }) => world.isManager(name));
+  const isPair =
+    nodes.size === 2 && managers.length === 2 && managers.every((each) => nodes.has(each));
+  return standbys.length === 0 || isPair ? 0 : 1;
+}
+
+function missingOfContract(world: World): string | null {
+  const { state, spec, swarm } = world;
   const isAutomatic =
     spec.failover.mode === 'automatic' && !isPairOnOnlyManagers(spec, state, swarm.nodes);
   if (isAutomatic && state?.contract?.peers.length !== spec.servers.length - 1) {
     return 'the standbys are not peers of the primary';
   }
-  if ((spec.replication.synchronous === null) !== (state?.sync.guaranteed == null)) {
+  if ((countAwaitedStandbys(world) === 0) !== (state?.sync.guaranteed == null)) {
     return 'synchronous replication does not match the spec';
   }
   return null;

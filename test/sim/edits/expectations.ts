@@ -1,6 +1,7 @@
 /** What must hold after an edit, judged by the true state of the servers. */
 import { type RuleFinding } from '../../../src/core/decide';
 import { type ServerSpec, type Spec } from '../../../src/core/spec/spec';
+import { countAwaitedStandbys } from '../checkers/recovery';
 import { type SimServer } from '../world/server';
 import { contains } from '../world/wal';
 import { type World } from '../world/world';
@@ -42,7 +43,7 @@ export function findDifference(world: World, findings: readonly RuleFinding[]): 
   const outdated = spec.servers.find((server) => !runsAsDeclared(world, server));
   if (outdated !== undefined) return `${outdated.name} does not run as declared`;
   const number = state.sync.guaranteed?.number ?? 0;
-  return number === (spec.replication.synchronous?.number ?? 0)
+  return number === countAwaitedStandbys(world)
     ? null
     : `commits are guaranteed to reach ${number} standbys`;
 }

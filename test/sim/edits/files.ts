@@ -37,7 +37,7 @@ interface ServerEntry {
 const SECTIONS: Readonly<Record<string, readonly unknown[]>> = {
   replication: [
     null,
-    null,
+    { synchronous: false },
     { synchronous: { number: 1, durability: 'preferred' } },
     { synchronous: { number: 1, durability: 'required' } },
     { synchronous: { number: 1, durability: 'required' } },

@@ -17,7 +17,7 @@ const DURABILITIES = [
   { mode: 'first', number: 1, durability: 'required' },
   { mode: 'any', number: 1, durability: 'preferred' },
   { mode: 'first', number: 1, durability: 'preferred' },
-  null,
+  false,
 ] as const;
 const DIVIDED = { name: 'overlay divided', begin: () => () => undefined };
 

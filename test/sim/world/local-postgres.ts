@@ -3,6 +3,13 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { OperatingError } from '../../../src/core/errors';
 import { type PostgresReport, type ServerProblem } from '../../../src/core/protocol';
 import { getStreamingSource } from '../../../src/core/postgres/settings';
+import {
+  isAnyOverdue,
+  NO_PACES,
+  OVERDUE_POLL_MS,
+  reportSlowStandbys,
+  trackPaces,
+} from '../../../src/core/replication/slow-standbys';
 import { renderSynchronousStandbyNames } from '../../../src/core/replication/sync';
 import { type ServerDetails } from '../../../src/adapters/postgres/observe';
 import { awaitWhileProgressing } from '../../../src/instance/postgres/checkpoint-progress';
@@ -49,6 +56,7 @@ export class SimLocalPostgres implements PostgresPort {
   #mayWrite = false;
   #fences = 0;
   #fencesUnderWay = 0;
+  #paces = NO_PACES;
   #everyMs = 1_000;
   #notStreamingSinceMs: number | null = null;
   #wake: () => void = () => undefined;
@@ -262,13 +270,17 @@ export class SimLocalPostgres implements PostgresPort {
   }
 
   #begin(): void {
+    this.#paces = NO_PACES;
     this.#model.onStreamLost = () => this.#manager.after(STREAM_LOSS_MS, () => this.#look());
     this.#look();
     const ended = this.#ended;
     const again = async (): Promise<void> => {
       while (this.#ended === ended && ended !== null) {
         await new Promise<void>((resolve) => {
-          const timer = setTimeout(resolve, this.#everyMs);
+          const timer = setTimeout(
+            resolve,
+            Math.min(this.#everyMs, isAnyOverdue(this.#paces) ? OVERDUE_POLL_MS : Infinity),
+          );
           this.#wake = () => {
             clearTimeout(timer);
             resolve();
@@ -329,8 +341,19 @@ export class SimLocalPostgres implements PostgresPort {
       replayedLsn: lsnText(flushed.lsn),
     }));
     if (this.#model.role === 'primary') {
-      const syncNames = renderSynchronousStandbyNames(this.#model.syncNames);
-      return { state: 'primary', ...both, lsn, standbys, syncNames, isSyncInForce };
+      const syncNames = this.#model.hasJustReloaded
+        ? null
+        : renderSynchronousStandbyNames(this.#model.syncNames);
+      const sample = {
+        state: 'primary',
+        ...both,
+        lsn,
+        standbys,
+        syncNames,
+        isSyncInForce,
+      } as const;
+      this.#paces = trackPaces(this.#paces, sample, performance.now());
+      return { ...sample, ...reportSlowStandbys(this.#paces) };
     }
     const upstreamLsn = receiver?.upstreamEnd == null ? null : lsnText(receiver.upstreamEnd.lsn);
     const upstream = this.#model.data?.upstream ?? null;

@@ -71,6 +71,7 @@ export interface PostgresWorld {
   readonly cloneMs?: () => number;
   /** Finds a server by its network name. */
   readonly find: (server: string) => Postgres | null;
+  readonly isHostUp: (host: string) => boolean;
   readonly isRecordedPrimary: () => boolean;
   readonly happen: (happening: WorldEvent) => void;
   readonly trace: (who: string, text: () => string) => void;
@@ -90,6 +91,8 @@ interface Run {
   sync: SyncStandbySet | null;
   /** The previous set, which some processes still use; undefined once all have reloaded. */
   formerSync: SyncStandbySet | null | undefined;
+  /** The number of reloads in the last second. */
+  recentReloads: number;
   /** Commits that wait for a standby. */
   readonly waiting: Position[];
   readonly senders: Map<string, Sender>;
@@ -182,6 +185,11 @@ export class Postgres {
     return this.#run?.sync ?? null;
   }
 
+  /** The status query withholds `synchronous_standby_names` for a second after a reload. */
+  get hasJustReloaded(): boolean {
+    return (this.#run?.recentReloads ?? 0) > 0;
+  }
+
   get isSyncInForce(): boolean {
     return this.#run?.formerSync === undefined;
   }
@@ -250,6 +258,7 @@ export class Postgres {
       readLsn: null,
       sync: data.sync,
       formerSync: undefined,
+      recentReloads: 0,
       waiting: [],
       senders: new Map(),
       receiver,
@@ -428,7 +437,7 @@ export class Postgres {
     this.#stopWriting(run);
     this.#run = null;
     run.receiver.end();
-    for (const sender of run.senders.values()) sender.close();
+    for (const sender of run.senders.values()) sender.close('upstream');
     run.process.kill();
     for (const tell of run.onExit.splice(0)) tell();
   }
@@ -511,6 +520,8 @@ export class Postgres {
     const run = this.#run;
     if (run === null || this.data === null) return;
     const { sync } = this.data;
+    run.recentReloads += 1;
+    run.process.after(1_000, () => (run.recentReloads -= 1));
     if (JSON.stringify(sync) !== JSON.stringify(run.sync)) {
       run.formerSync = run.sync;
       run.sync = sync;
@@ -533,7 +544,7 @@ export class Postgres {
   }
 
   attach(sender: Sender): void {
-    this.#run?.senders.get(sender.name)?.close();
+    this.#run?.senders.get(sender.name)?.close('upstream');
     this.#run?.senders.set(sender.name, sender);
     sender.pump();
   }

@@ -9,7 +9,7 @@ import { contains, type Position } from './wal';
 
 /** Corresponds to `wal_retrieve_retry_interval`. */
 const RETRY_MS = 150;
-/** The interval for detecting dead connections, which models `wal_receiver_timeout`. */
+/** The interval for detecting dead connections, which models the timeouts of both ends. */
 const WATCH_MS = 1_000;
 const TIMEOUT_MS = 5_000;
 
@@ -41,13 +41,13 @@ export class Receiver {
 
   end(): void {
     this.#isOn = false;
-    this.#sender?.close();
+    this.#sender?.close('standby');
   }
 
   /** Disconnects if the configured upstream has changed. */
   follow(): void {
     if (this.#sender !== null && this.#sender.upstream.server !== this.#host) {
-      this.#sender.close();
+      this.#sender.close('standby');
     }
   }
 
@@ -101,11 +101,8 @@ export class Receiver {
   #watch(sender: Sender, silentMs: number): void {
     this.#process.after(WATCH_MS, () => {
       if (this.#sender !== sender) return;
-      const { upstream } = sender;
-      const isHeard =
-        this.#world.network.isOpenBothWays('replication', this.#own.host, upstream.host) &&
-        upstream.process?.isFrozen !== true;
-      if (!isHeard && silentMs + WATCH_MS >= TIMEOUT_MS) sender.close();
+      const isHeard = sender.isConnected && sender.upstream.process?.isFrozen !== true;
+      if (!isHeard && silentMs + WATCH_MS >= TIMEOUT_MS) sender.close('standby');
       else this.#watch(sender, isHeard ? 0 : silentMs + WATCH_MS);
     });
   }
@@ -137,13 +134,32 @@ export class Sender {
     this.#upstreamProcess = upstream.process;
     this.#downstreamProcess = downstream.process;
     this.#world = world;
+    this.#watch(0);
   }
 
-  close(): void {
-    if (!this.#isOpen) return;
+  /** Whether each end would notice if the other closed the connection. */
+  get isConnected(): boolean {
+    const { network, isHostUp } = this.#world;
+    const hosts = [this.upstream.host, this.#downstream.host] as const;
+    return this.#isOpen && hosts.every(isHostUp) && network.isOpenBothWays('replication', ...hosts);
+  }
+
+  /** If the other end cannot be told, it keeps the connection until its own timeout. */
+  close(end: 'upstream' | 'standby'): void {
+    const { isConnected } = this;
     this.#isOpen = false;
-    this.upstream.detach(this);
-    this.#receiver.lost(this);
+    if (isConnected || end === 'upstream') this.upstream.detach(this);
+    if (isConnected || end === 'standby') this.#receiver.lost(this);
+  }
+
+  /** Models `wal_sender_timeout`. */
+  #watch(silentMs: number): void {
+    this.#upstreamProcess.after(WATCH_MS, () => {
+      if (!this.upstream.senders.includes(this)) return;
+      const isHeard = this.isConnected && !this.#downstreamProcess.isFrozen;
+      if (!isHeard && silentMs + WATCH_MS >= TIMEOUT_MS) this.close('upstream');
+      else this.#watch(isHeard ? 0 : silentMs + WATCH_MS);
+    });
   }
 
   /** Sends pending WAL, unless a message is already in flight. */
@@ -157,7 +173,7 @@ export class Sender {
       this.#downstreamProcess.after(this.#downstream.temper.flushMs, () => {
         const { disk } = this.#downstream;
         disk.whenUnblocked(this.#downstreamProcess, () => {
-          if (disk.state === 'failing') this.close();
+          if (disk.state === 'failing') this.close('standby');
           if (!this.#isOpen) return;
           this.#downstream.receive(target);
           this.#confirm(target);

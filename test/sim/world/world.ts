@@ -1,7 +1,7 @@
 /** The simulated environment: machines, their network and their processes. */
 import { type Log } from '../../../src/adapters/log';
 import { OPERATOR_PORT, specRecordName, stateRecordName } from '../../../src/core/names';
-import { type Spec, type SpecRecord } from '../../../src/core/spec/spec';
+import { type Spec, type SpecRecord, type SyncReplicationSpec } from '../../../src/core/spec/spec';
 import { type ClusterState } from '../../../src/core/state';
 import { Network } from '../kernel/network';
 import { type SimProcess } from '../kernel/process';
@@ -241,6 +241,7 @@ export class World {
       random: this.random.fork(`postgres ${server}`),
       cloneMs: () => this.cloneMs,
       find: (name) => this.postgresOf(name),
+      isHostUp: (host) => this.node(host).isPowered,
       isRecordedPrimary: () => this.state?.primary === server,
       happen: (happening) => this.happen(happening),
       trace: (who, text) => this.trace(who, text),
@@ -306,6 +307,12 @@ export class World {
     }
   }
 }
+
+/** `replication.synchronous` as in a cluster file. Null omits the setting. */
+export type SynchronousSetting = SyncReplicationSpec | false | null;
+
+export const replicationOf = (synchronous: SynchronousSetting): Spec['replication'] =>
+  synchronous === false ? { synchronous: null, isAsynchronous: true } : { synchronous };
 
 /** Removes the replication settings that are invalid on shared storage. */
 export const onSharedStorage = (spec: Spec): Spec =>
