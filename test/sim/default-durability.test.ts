@@ -125,6 +125,22 @@ describe('a cluster with the default durability', () => {
     },
   );
 
+  for (const [cause, begin] of [
+    ['a drain of the primary', (world: World) => world.node('n1').drain()],
+    [
+      'a rolling update',
+      (world: World) => world.changeSpec((spec) => ({ ...spec, stopGracePeriodMs: 61_000 })),
+    ],
+  ] as const) {
+    scenario(`does not wait for a container that ${cause} stops`, async (world, seen) => {
+      begin(world);
+      await world.scheduler.runFor(25_000);
+      expect(world.state?.term).to.be.above(1);
+      expect(seen.longestPauseMs()).to.be.below(1_500);
+      world.node('n1').fill();
+    });
+  }
+
   scenario('keeps a standby that is slow for a moment, or a little', async (world, seen) => {
     for (const flushMs of [1_000, 200, 1_000, 200]) {
       world.postgresOf('pg2')!.temper.flushMs = flushMs;

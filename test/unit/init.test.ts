@@ -77,7 +77,7 @@ describe('pgswarm init', () => {
       expect(plan({ nodes: [host(1), host(2)] })).to.deep.include({
         isSynchronous: false,
         warnings: [
-          'Only two nodes are usable, so replication is asynchronous and a failover can lose recent commits.',
+          'Only two nodes are usable, so commits have only one copy while either server is unavailable.',
           'The Swarm loses quorum if either of its two managers fails. If n1 fails, writes stop because no standby can be promoted to replace pg1. Add a third manager, which can be a small witness node that does not run PostgreSQL.',
         ],
       });

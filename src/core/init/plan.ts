@@ -177,7 +177,7 @@ function listRedundancyWarnings(
   }
   return [
     ...skipped,
-    'Only two nodes are usable, so replication is asynchronous and a failover can lose recent commits.',
+    'Only two nodes are usable, so commits have only one copy while either server is unavailable.',
     ...listQuorumWarnings(chosen, all),
   ];
 }

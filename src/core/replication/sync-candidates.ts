@@ -6,6 +6,7 @@ import { type PrimaryReport } from '../protocol';
 import { type ServerView, type ClusterView } from '../situation';
 import { type SyncReplicationState } from '../state';
 import { initialSyncSet, initialSyncState, type SyncCandidate } from './sync';
+import { hasServiceDrifted } from '../swarm/drift';
 import { hasPersistentDiskFault } from '../servers/disk-health';
 
 /**
@@ -18,7 +19,8 @@ export const RECONNECT_GRACE_MS = 3_000;
 
 /**
  * Returns the initial synchronous replication state for a new primary. In a switchover, the old
- * primary is treated as a running standby because it rejoins immediately.
+ * primary is treated as a running standby because it rejoins immediately, unless its
+ * container is about to be replaced.
  */
 export function syncStateForNewPrimary(view: ClusterView, primary: string): SyncReplicationState {
   const { change } = view.state;
@@ -26,7 +28,11 @@ export function syncStateForNewPrimary(view: ClusterView, primary: string): Sync
   const standbys = eligibleSyncStandbys(view, primary).map((server) => ({
     ...toSyncCandidate(server, view, null),
     ...lastResortField(server, view, primary),
-    isRunning: isWorkingStandby(server) || server.name === returning,
+    isRunning:
+      isWorkingStandby(server) ||
+      (server.name === returning &&
+        server.report?.isLeaving !== true &&
+        !hasServiceDrifted(server, view)),
   }));
   return initialSyncState(initialSyncSet(view.spec.replication.synchronous, standbys));
 }
