@@ -247,6 +247,10 @@ describe('a small Swarm', function () {
     }
   });
 
+  it('keeps writing on shared storage if it loses the second manager', async () => {
+    expect(await play(checkPrediction('automatic', true), { storage: 'all' })).to.equal(null);
+  });
+
   for (const [managers, mode, synchronous, keepsWriting] of [
     [TWO, 'automatic', false, true],
     [TWO, 'automatic', null, true],

@@ -49,7 +49,6 @@ describe('isPairOnOnlyManagers', () => {
     expect(matching(pairSpec)).to.deep.equal(['n1 n2']);
     expect(matching(pairSpec, null)).to.deep.equal(['n1 n2']);
     expect(matching({ ...pairSpec, servers })).to.deep.equal([]);
-    expect(matching({ ...pairSpec, sharedStorage: { path: '/mnt' } })).to.deep.equal([]);
   });
 
   it('ignores delayed standbys, and follows the data of a server that is to move', () => {

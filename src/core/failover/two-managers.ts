@@ -15,16 +15,15 @@ export const listManagers = (nodes: readonly ObservedNode[]): readonly ObservedN
 
 /**
  * Whether the primary runs on one of two managers, and losing the other would leave no operator and
- * too few standbys to extend a lease. Shared storage is excluded, because it needs the lease.
+ * too few standbys to extend a lease.
  *
  * `nodes` is the last observation, however old. Without one, the record shows the last result.
  */
 export function isPairOnOnlyManagers(
-  spec: Pick<Spec, 'primary' | 'servers' | 'sharedStorage'>,
+  spec: Pick<Spec, 'primary' | 'servers'>,
   state: Pick<ClusterState, 'primary' | 'volumes' | 'contract'> | null,
   nodes: readonly ObservedNode[] | undefined,
 ): boolean {
-  if (spec.sharedStorage !== undefined) return false;
   if (nodes === undefined) return state?.contract === null;
   const managers = listManagers(nodes);
   if (managers.length !== 2) return false;

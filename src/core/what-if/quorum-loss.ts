@@ -97,7 +97,7 @@ export function findCriticalNodes(layout: ClusterLayout): readonly CriticalNode[
 
 // ── layouts ──────────────────────────────────────────────────────────────────────────────────
 
-type LayoutSpec = Pick<Spec, 'primary' | 'servers' | 'sharedStorage'> & {
+type LayoutSpec = Pick<Spec, 'primary' | 'servers'> & {
   readonly failover: Pick<Spec['failover'], 'mode'>;
   readonly replication: { readonly synchronous: { readonly number: number } | null };
 };
