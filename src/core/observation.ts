@@ -69,6 +69,8 @@ export interface ClusterObservation {
   readonly leadingSinceMs: number;
   /** Set while this operator reaches no other operator over the overlay network. */
   readonly isCutOff?: true;
+  /** Set while the overlay network fails between any two operators. */
+  readonly isOverlayFailing?: true;
   /** When each server last reported that its running PostgreSQL could not be queried. */
   readonly unansweredAtMs?: Readonly<Record<string, number>>;
 }

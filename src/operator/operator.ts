@@ -140,7 +140,7 @@ export class Operator {
   /** Resigns if another operator may be better connected. See `OverlayMonitorPorts.onView`. */
   noticeOverlay(view: OverlayView, isConfirmed: boolean): void {
     this.#overlay = view;
-    for (const controller of this.#controllers.values()) controller.setCutOff(isCutOff(view));
+    for (const controller of this.#controllers.values()) controller.noticeOverlay(view);
     if (this.#isLeading()) this.#takeTurns(view);
     if (listOverlayFaults(view).length === 0) {
       this.#resignations = updateLeadershipTransferAttempts(this.#resignations, view.nowMs);
@@ -436,7 +436,7 @@ export class Operator {
       },
     });
     this.#controllers.set(cluster, controller);
-    controller.setCutOff(this.#overlay !== null && isCutOff(this.#overlay));
+    if (this.#overlay !== null) controller.noticeOverlay(this.#overlay);
     try {
       await controller.start();
       this.#ports.log.info('Started managing a cluster', { cluster, leaderEpoch: epoch });

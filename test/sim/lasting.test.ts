@@ -39,6 +39,7 @@ describe('clusters whose faults stay in place', () => {
     [8001499, 'fail over beside a standby whose writes hang'],
     [8008333, 'replace a leader that reaches no worker'],
     [8010773, 'replace a leader that does not reach the primary on a worker'],
+    [9100145, 'predict no failover if the link between the remaining operators is broken'],
   ] as const) {
     it(title, async () => {
       const { violation } = await FAMILIES.lasting(seed, { servers: null, trace: null });

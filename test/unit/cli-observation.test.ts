@@ -34,6 +34,7 @@ const observedAt = (atMs: number): Required<ClusterObservation> => ({
   volumesRemoved: [],
   leadingSinceMs: atMs,
   isCutOff: true,
+  isOverlayFailing: true,
   unansweredAtMs: { pg2: atMs },
 });
 

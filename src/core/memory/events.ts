@@ -17,8 +17,8 @@ export type ClusterCacheEvent =
    */
   | { readonly kind: 'taken-over'; readonly leasesForMs: number }
   | { readonly kind: 'swarm'; readonly seen: ObservedSwarm }
-  /** This operator has lost or regained contact with the other operators. */
-  | { readonly kind: 'overlay'; readonly isCutOff: boolean }
+  /** A link between operators has failed or recovered. */
+  | { readonly kind: 'overlay'; readonly isCutOff: boolean; readonly isFailing?: boolean }
   | { readonly kind: 'report'; readonly report: Report }
   /** A server sent a report that this operator cannot interpret. The previous report is kept. */
   | { readonly kind: 'report-refused'; readonly report: Report }

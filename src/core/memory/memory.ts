@@ -75,6 +75,7 @@ export interface ClusterCacheState {
   readonly updates: Readonly<Record<string, ServiceUpdateRecord>>;
   readonly volumes: TrackedVolumes;
   readonly isCutOff?: boolean;
+  readonly isOverlayFailing?: boolean;
   readonly unansweredAtMs?: ClusterObservation['unansweredAtMs'];
 }
 
@@ -111,7 +112,7 @@ export function applyCacheEvent(
     case 'swarm':
       return { ...memory, swarm: event.seen };
     case 'overlay':
-      return { ...memory, isCutOff: event.isCutOff };
+      return { ...memory, isCutOff: event.isCutOff, isOverlayFailing: event.isFailing === true };
     case 'report':
       return applyReport(memory, event.report, nowMs);
     case 'report-refused':
@@ -219,6 +220,7 @@ export function buildObservation(memory: ClusterCacheState): ClusterObservation 
     leadingSinceMs: memory.leadingSinceMs,
     ...(memory.unansweredAtMs === undefined ? {} : { unansweredAtMs: memory.unansweredAtMs }),
     ...(memory.isCutOff === true ? { isCutOff: true } : {}),
+    ...(memory.isOverlayFailing === true ? { isOverlayFailing: true } : {}),
   };
 }
 

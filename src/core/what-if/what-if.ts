@@ -117,9 +117,13 @@ export function predictFailureImpact(
   const isPrimaryLost = state.primary !== null && lost.servers.includes(state.primary);
   const end =
     simulation === null ? null : buildClusterView(simulation.end, simulation.end.state ?? state);
-  if (isPrimaryLost && place.isLeadingOperatorLost && situation.observation.isCutOff === true) {
+  if (
+    isPrimaryLost &&
+    place.isLeadingOperatorLost &&
+    situation.observation.isOverlayFailing === true
+  ) {
     const because =
-      'the overlay network to all other operators is failing, so they may be unable to reach the standbys';
+      'the overlay network is failing, so the other operators may be unable to reach the standbys';
     return { ...place, outcome: 'waits', because, ...NO_CHANGE, story: [], candidates: [] };
   }
   return {

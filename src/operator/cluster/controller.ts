@@ -25,6 +25,8 @@ import {
   type ClusterSnapshot,
   type ClusterView,
 } from '../../core/situation';
+import { listOverlayFaults } from '../../core/overlay/faults';
+import { isCutOff, type OverlayView } from '../../core/overlay/links';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 import { buildClusterStatus, type GitSourceProblem, type ClusterStatus } from '../../core/status';
@@ -287,10 +289,12 @@ export class ClusterController implements ClusterReconcileLoop {
     this.#problems = { ...this.#problems, specRefusal };
   }
 
-  /** Records whether this operator is cut off from the overlay network. */
-  setCutOff(isCutOff: boolean): void {
-    if (isCutOff === (this.#memory.current.isCutOff ?? false)) return;
-    this.#memory.applyEvent({ kind: 'overlay', isCutOff });
+  /** Records what this operator knows about the overlay network. */
+  noticeOverlay(view: OverlayView): void {
+    const now = { isCutOff: isCutOff(view), isFailing: listOverlayFaults(view).length > 0 };
+    const { isCutOff: wasCutOff = false, isOverlayFailing = false } = this.#memory.current;
+    if (now.isCutOff === wasCutOff && now.isFailing === isOverlayFailing) return;
+    this.#memory.applyEvent({ kind: 'overlay', ...now });
     if (this.#hasTakenOver) this.reconcile('reports');
   }
 
