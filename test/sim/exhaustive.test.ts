@@ -1,5 +1,6 @@
-/** Visits every state of three small protocols. PGSWARM_SEARCH_EVENTS bounds the outside events. */
+/** Visits every state of four small protocols. PGSWARM_SEARCH_EVENTS bounds the outside events. */
 import { expect } from 'chai';
+import { durabilityModel, type DurabilityState } from './exhaustive/durability';
 import { electionModel } from './exhaustive/elections';
 import { handshakeModel } from './exhaustive/handshake';
 import { leaseModel } from './exhaustive/leases';
@@ -48,6 +49,34 @@ describe('an exhaustive search', function () {
       const contract = { ttlMs: 5000, peers: guaranteed.names };
       const { violations } = search(leaseModel(['pg2', 'pg3'], { sync, contract }));
       expect(violations.join()).to.include('while others can extend the lease');
+    });
+  });
+
+  describe('of commits', () => {
+    const preferred = (number: number) =>
+      ({ mode: 'any', number, durability: 'preferred' }) as const;
+    const isBehindBarrier = ({
+      seen: { record, flushed },
+      acknowledged,
+    }: DurabilityState): boolean =>
+      record.sync?.guaranteed === null &&
+      record.sync.barrier !== null &&
+      acknowledged > flushed['pg2']!;
+
+    for (const [title, standbys, synchronous] of [
+      ['a default pair', ['pg2'], null],
+      ['three default servers', ['pg2', 'pg3'], null],
+      ['two preferred standbys', ['pg2', 'pg3'], preferred(2)],
+    ] as const) {
+      it(`finds no loss with ${title}`, () => {
+        expectSafe(durabilityModel(standbys, { synchronous }, EVENTS), isBehindBarrier);
+      });
+    }
+
+    it('finds a loss if a standby may be promoted without a guarantee', () => {
+      const lossy = { synchronous: preferred(1), isAsynchronous: true } as const;
+      const { violations } = search(durabilityModel(['pg2'], lossy, EVENTS));
+      expect(violations.join()).to.include('an acknowledged commit is lost');
     });
   });
 

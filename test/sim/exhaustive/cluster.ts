@@ -1,6 +1,7 @@
 /** Builds the snapshots on which the exhaustive searches run the production rules. The primary is pg1. */
 import { buildClusterView } from '../../../src/core/build-view';
 import { type PrimaryReport, type Report, type StandbyReport } from '../../../src/core/protocol';
+import { failoverRules } from '../../../src/core/rules/failover';
 import { type Rule } from '../../../src/core/rules/rule';
 import { type ClusterSnapshot, type ClusterView } from '../../../src/core/situation';
 import { type Spec } from '../../../src/core/spec/spec';
@@ -59,6 +60,32 @@ export function nextRecord(
     if (outcome?.blocks === true) break;
   }
   return null;
+}
+
+/** Fails pg1, and returns the new primary, if any. `answers` has the position of each standby that answers. */
+export function elect(
+  base: ClusterSnapshot,
+  answers: Readonly<Record<string, string>>,
+): string | null {
+  let situation = {
+    ...base,
+    observation: { ...base.observation, grants: [{ endsAtMs: 0 }] },
+  } as ClusterSnapshot;
+  for (const { name } of base.record.spec.servers) {
+    const receivedLsn = answers[name];
+    situation =
+      receivedLsn === undefined
+        ? withReport(situation, name, null)
+        : withPostgres(situation, name, { receiver: null, receivedLsn });
+  }
+  for (;;) {
+    const state = nextRecord(failoverRules, situation);
+    if (state?.primary !== 'pg1') return state?.primary ?? null;
+    situation = { ...situation, state };
+    for (const name of Object.keys(answers)) {
+      situation = withObeys(situation, name, { rollCall: state.change!.id });
+    }
+  }
 }
 
 /** Keeps only the fields that differ from the base, so that states stay small. */

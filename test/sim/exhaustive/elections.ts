@@ -10,7 +10,6 @@ import {
 } from '../../../src/core/protocol';
 import { renderSynchronousStandbyNames } from '../../../src/core/replication/sync';
 import { leaseContractRules } from '../../../src/core/rules/contract';
-import { failoverRules } from '../../../src/core/rules/failover';
 import {
   synchronousReplicationRules,
   syncOverrideRules,
@@ -21,6 +20,7 @@ import { spec, withReport, withState } from '../../support/world';
 import {
   changesOf,
   clusterOf,
+  elect,
   nextRecord,
   reportOf,
   viewOf,
@@ -54,32 +54,14 @@ function snapshotOf(
   return withState(situation, { ...record, lastChange: null });
 }
 
-/** Returns the new primary, if any. Only `holder` has the last commit. */
-function elect(base: ClusterSnapshot, holder: string, answering: readonly string[]): string | null {
-  const grants = [{ endsAtMs: 0 }];
-  let situation = withReport(
-    { ...base, observation: { ...base.observation, grants } },
-    'pg1',
-    null,
-  );
-  for (const name of STANDBYS) {
-    const receivedLsn = name === holder ? '1/100' : '1/0';
-    situation = answering.includes(name)
-      ? withPostgres(situation, name, { receiver: null, receivedLsn })
-      : withReport(situation, name, null);
-  }
-  for (;;) {
-    const state = nextRecord(failoverRules, situation);
-    if (state?.primary !== 'pg1') return state?.primary ?? null;
-    situation = { ...situation, state };
-    for (const name of answering) {
-      situation = withObeys(situation, name, { rollCall: state.change!.id });
-    }
-  }
-}
-
+/** Only `holder` has the last commit. */
 function checkElections(situation: ClusterSnapshot, holder: string): string | null {
-  const elected = subsetsOf(STANDBYS).map((answering) => elect(situation, holder, answering));
+  const elected = subsetsOf(STANDBYS).map((answering) =>
+    elect(
+      situation,
+      Object.fromEntries(answering.map((name) => [name, name === holder ? '1/100' : '1/0'])),
+    ),
+  );
   if (elected.some((name) => name !== null && name !== holder)) return 'a commit is lost';
   const isPossible =
     situation.state!.contract!.peers.length > 0 &&
