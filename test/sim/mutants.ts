@@ -3,6 +3,7 @@
  * function or method, and an invariant checker must detect it.
  */
 import { type TimelineHistory } from '../../src/core/replication/timelines';
+import * as failureModule from '../../src/core/failover/primary-failure';
 import * as assignmentModule from '../../src/core/assignment';
 import { PeerClient } from '../../src/adapters/control/peer-client';
 import { LEADERSHIP_TIMING } from '../../src/core/failover/leadership';
@@ -335,6 +336,7 @@ export const MUTANTS: readonly Mutant[] = [
     servers: 3,
     synchronous: ANY_1,
     ttlMs: 5_000,
+    caughtBy: 24,
     seedsMax: 40,
     install: (): Undo => {
       const { findAssignment } = assignmentModule;
@@ -345,6 +347,9 @@ export const MUTANTS: readonly Mutant[] = [
         return rest;
       };
       return together(
+        // The evidence that the primary has stopped is wrong.
+        replaced(failureModule, { isLeaseExpired: () => true }),
+        replaced(promiseModule, { remainingLeaseExtensionMs: () => null }),
         heardAs((standby) => ({ ...standby, receiver: null })),
         replaced(assignmentModule, { findAssignment: without }),
       );
