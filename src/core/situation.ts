@@ -114,6 +114,10 @@ export function isStreaming(server: ServerView, view: ClusterView): boolean {
   return server.asStandby !== null && stream?.state === 'streaming';
 }
 
+/** Such a server cannot answer a roll call, because it must wait for `ttlMs` after each start. */
+export const keepsRestarting = ({ name }: ServerView, { situation }: ClusterView): boolean =>
+  (situation.observation.reports[name]?.restarts ?? 0) >= 3;
+
 /**
  * The server that is being initialized. Returns null if that server has been removed from the spec,
  * so that a different server can be chosen.

@@ -188,20 +188,22 @@ const SCENARIOS: readonly Scenario[] = [
     },
     writable: null,
   },
-  {
-    title: 'a standby whose containers keep exiting does not block a failover',
-    spec: TRIO,
-    play: async (world) => {
-      const killAgain = (): void => {
-        world.node('n3').container?.kill();
-        world.scheduler.after(4_500, killAgain);
-      };
-      killAgain();
-      await world.scheduler.runFor(40_000);
-      world.node('n1').crash();
-    },
-    writable: 'pg2',
-  },
+  ...Object.entries({ asynchronous: {}, synchronous: PREFERRED }).map(
+    ([mode, changes]): Scenario => ({
+      title: `a standby whose containers keep exiting does not block a failover (${mode})`,
+      spec: { ...TRIO, ...changes },
+      play: async (world) => {
+        const killAgain = (): void => {
+          world.node('n3').container?.kill();
+          world.scheduler.after(4_500, killAgain);
+        };
+        killAgain();
+        await world.scheduler.runFor(40_000);
+        world.node('n1').crash();
+      },
+      writable: 'pg2',
+    }),
+  ),
   {
     title: 'a synchronous standby takes over after a power failure that follows a switchover',
     spec: PREFERRED,

@@ -318,7 +318,7 @@ export const MUTANTS: readonly Mutant[] = [
     servers: 2,
     synchronous: null,
     seedsMax: 200,
-    install: () => {
+    install: (): Undo => {
       const { checkDataLoss } = candidateWalModule;
       return replaced(candidateWalModule, {
         checkDataLoss: (...[candidate, standbys, view]: Parameters<typeof checkDataLoss>) =>

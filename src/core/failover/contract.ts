@@ -8,7 +8,7 @@ import { isReceivingWal } from '../replication/cascade';
 import { hasDelayedReplay } from '../replication/delayed';
 import { PROTOCOL_0_2_0, type LeaseContract } from '../protocol';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
-import { type ServerView, type ClusterView } from '../situation';
+import { keepsRestarting, type ServerView, type ClusterView } from '../situation';
 import { type ServerSpec } from '../spec/spec';
 import { isInSyncSet } from '../replication/sync';
 import { isRetiring } from '../membership/removal';
@@ -18,8 +18,6 @@ import { hasAutomaticFailover } from './two-managers';
 
 /** A server that has not reported for this long is removed from `LeaseContract.peers`. */
 const PEER_REPORT_TIMEOUT_MS = 60_000;
-/** So is one that keeps restarting, because it cannot answer a roll call for `ttlMs` after a start. */
-const PEER_RESTARTS_MAX = 3;
 
 /** Returns how many peers may be unreachable when the primary asks them to extend its lease. */
 export const maxUnreachablePeers = (contract: LeaseContract | null): number =>
@@ -189,10 +187,9 @@ function isPeer(server: ServerView, view: ClusterView): boolean {
   // A synchronous standby may have the only copy of a commit, so it must remain promotable.
   if (isRetiring(server, view) && !isInSyncSet(state, name)) return false;
   const lastContactMs = lastSeenMs ?? situation.observation.leadingSinceMs;
-  const restarts = situation.observation.reports[name]?.restarts ?? 0;
   const isGone =
     primary?.asPrimary != null &&
-    (nowMs - lastContactMs > PEER_REPORT_TIMEOUT_MS || restarts >= PEER_RESTARTS_MAX);
+    (nowMs - lastContactMs > PEER_REPORT_TIMEOUT_MS || keepsRestarting(server, view));
   return !isGone && (isKnownPeer(name, view) || isReceivingWal(server, view));
 }
 

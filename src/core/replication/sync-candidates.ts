@@ -3,7 +3,7 @@ import { failoverPriority } from '../failover/priority';
 import { hasDelayedReplay } from './delayed';
 import { along } from '../postgres/position';
 import { type PrimaryReport } from '../protocol';
-import { type ServerView, type ClusterView } from '../situation';
+import { keepsRestarting, type ServerView, type ClusterView } from '../situation';
 import { type SyncReplicationState } from '../state';
 import { initialSyncSet, initialSyncState, type SyncCandidate } from './sync';
 import { hasServiceDrifted } from '../swarm/drift';
@@ -80,7 +80,9 @@ export function toSyncCandidate(
   const { name } = server;
   const row = primary?.standbys.find((standby) => standby.server === name) ?? null;
   const isSlow = primary?.slowStandbys?.includes(name) === true;
-  const isStreaming = row?.state === 'streaming' && !isSlow && !hasPersistentDiskFault(server);
+  const isSteady = !keepsRestarting(server, view);
+  const isStreaming =
+    row?.state === 'streaming' && isSteady && !isSlow && !hasPersistentDiskFault(server);
   return {
     name,
     priority: failoverPriority(name, view),
@@ -89,7 +91,7 @@ export function toSyncCandidate(
       primary !== null &&
       row?.flushedLsn != null &&
       along(primary).bytesBetween(row.flushedLsn, primary.lsn) < SYNC_CANDIDATE_MAX_LAG_BYTES,
-    isRunning: isWorkingStandby(server),
+    isRunning: isSteady && isWorkingStandby(server),
   };
 }
 
