@@ -1,8 +1,9 @@
-/** A user disables synchronous replication by editing the primary's configuration files. */
+/** Disturbs synchronous replication: a user edits the primary's configuration, or the standby hangs. */
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { type Report } from '../../src/core/protocol';
+import { eventually } from '../support/eventually';
 import { type FakeLeader } from './support/fake-leader';
 import { type InstanceProcess } from './support/instance-process';
 import { slots, sync, useSynchronousPair } from './support/synchronous-pair';
@@ -87,5 +88,39 @@ describe('an edit of synchronous_standby_names', () => {
     await leader.until('pg1', isCleared);
     await pg1.sql('set synchronous_commit = remote_apply; insert into numbers values (2)');
     expect(await pg2.sql('select array_agg(n order by n) from numbers')).to.equal('{1,2}');
+  });
+});
+
+describe('a synchronous standby whose WAL receiver hangs', () => {
+  let leader: FakeLeader;
+  let pg1: InstanceProcess;
+  let pg2: InstanceProcess;
+
+  const listSlow = ({ postgres }: Report): readonly string[] =>
+    (postgres.state === 'primary' ? postgres.slowStandbys : undefined) ?? [];
+
+  useSynchronousPair(async (pair) => {
+    ({ leader, pg1, pg2 } = pair);
+    await pg1.sql('create table numbers (n int)');
+  });
+
+  it('is reported as slow while it is still connected, until it keeps up again', async () => {
+    await leader.until('pg1', (report) => isRestored(report) && listSlow(report).length === 0);
+    const receiver = Number(await pg2.sql('select pid from pg_stat_wal_receiver'));
+    expect(receiver).to.be.above(0);
+    process.kill(receiver, 'SIGSTOP');
+    const committed = pg1.sql('insert into numbers values (1)');
+    try {
+      const { report } = await leader.until('pg1', (each) => listSlow(each).length > 0);
+      expect(listSlow(report)).to.deep.equal(['pg2']);
+      expect(report.postgres).to.have.nested.property('standbys[0].state', 'streaming');
+      const waiting = "select count(*) from pg_stat_activity where wait_event = 'SyncRep'";
+      await eventually(async () => expect(await pg1.sql(waiting)).to.equal('1'));
+    } finally {
+      process.kill(receiver, 'SIGCONT');
+      await committed;
+    }
+    await leader.until('pg1', (report) => isRestored(report) && listSlow(report).length === 0);
+    expect(await pg2.sql('table numbers')).to.equal('1');
   });
 });
