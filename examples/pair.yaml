@@ -1,4 +1,5 @@
 # Two servers on two nodes: the smallest cluster that survives the loss of a node.
+# Commits wait for the standby while it is available. An automatic failover loses none of them.
 # This example takes no backups. For production, see production.yaml or run `pgswarm init NAME`.
 #
 #   pgswarm apply -f examples/pair.yaml

@@ -111,8 +111,18 @@ function nextServer({ servers, primary }: ClusterStatus): string {
   return next.name;
 }
 
-/** `Degraded` is accepted because the load can trigger a disk space forecast warning. */
-const isWhole = ({ phase, primary, declaredPrimary, servers }: ClusterStatus): boolean =>
+/**
+ * `Degraded` is accepted because the load can trigger a disk space forecast warning. A synchronous
+ * cluster cannot fail over until it has its guarantee.
+ */
+const isWhole = ({
+  phase,
+  primary,
+  declaredPrimary,
+  servers,
+  synchronous,
+}: ClusterStatus): boolean =>
   (phase === 'Ready' || phase === 'Degraded') &&
   primary === declaredPrimary &&
+  (synchronous === null || synchronous.guaranteed !== null) &&
   servers.every(({ role, streaming }) => role === 'primary' || streaming);

@@ -74,7 +74,9 @@ type Start = (installation: Installation) => Promise<Pair>;
 const subjects: Readonly<Record<string, Start>> = {
   'by hand, no archive': ({ place }) => byHand(place, { archive: false }),
   'by hand': ({ place }) => byHand(place, { archive: true }),
-  pgswarm: (installation) => managed(installation, join(repository, 'examples/pair.yaml')),
+  pgswarm: (installation) => managed(installation, join(__dirname, 'peers/pair.yaml')),
+  'pgswarm, default': (installation) =>
+    managed(installation, join(repository, 'examples/pair.yaml')),
   'pgswarm, 3 synchronous': (installation) =>
     managed(installation, join(__dirname, 'peers/trio.yaml')),
   repmgr: ({ place }) => underTool(place, 'repmgr'),

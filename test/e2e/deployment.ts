@@ -258,6 +258,15 @@ export class Deployment {
     );
   }
 
+  /** Waits until these standbys are known to have every commit, which a failover requires by default. */
+  async untilGuaranteed(cluster: string, standbys: string): Promise<ClusterStatus> {
+    return this.until(
+      cluster,
+      `every commit on ${standbys}`,
+      ({ synchronous }) => synchronous?.guaranteed === standbys,
+    );
+  }
+
   /** Runs a query as the owner with `pgswarm psql`. */
   async sql(cluster: string, query: string): Promise<string> {
     return (await this.mustPgswarm('psql', cluster, '--', '-qAt', '-c', query)).trim();

@@ -1,6 +1,7 @@
 /** A cluster whose servers change. */
 import { type Deployment } from './deployment';
 
+export const ASYNCHRONOUS = 'replication: { synchronous: false }';
 export const REQUIRED = 'replication: { synchronous: { number: 1, durability: required } }';
 
 /** `servers` has the form `pg1@n1 pg2@n2`. `more` contains further fields of the spec. */

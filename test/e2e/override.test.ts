@@ -8,7 +8,7 @@ import { formatClusterFile, REQUIRED } from './edited-cluster';
 const CLUSTER = 'override';
 const [PG1, PG2] = [`pgswarm-${CLUSTER}-pg1`, `pgswarm-${CLUSTER}-pg2`];
 const VOLUME = '/var/lib/pgswarm/data';
-const UNCONFIRMED = 'no standby has been confirmed to have all commits';
+const UNCONFIRMED = 'may lack commits that pg1 acknowledged without it';
 const NOWHERE = 'node.labels.nowhere==true';
 
 describe('an edit of synchronous_standby_names on a Swarm without an operator', function () {

@@ -72,6 +72,7 @@ describe('a pair on a real Swarm', function () {
         { name: 'pg1', role: 'primary', state: 'running' },
         { name: 'pg2', role: 'standby', state: 'streaming' },
       ]);
+      expect(status.synchronous).to.deep.equal({ wanted: 'pg2', guaranteed: 'pg2' });
       uri = (await deployment.mustPgswarm('connect', CLUSTER, '--with-password')).trim();
       expect(await deployment.sql(CLUSTER, 'show password_encryption')).to.equal('scram-sha-256');
     });
@@ -223,6 +224,34 @@ describe('a pair on a real Swarm', function () {
       await declare(from);
       await deployment.ready(CLUSTER, from);
     });
+  });
+
+  describe('under faults, with default settings', () => {
+    afterEach(() => deployment.lab.repair());
+
+    const cutOff = async (): Promise<void> => {
+      for (const from of ['n2', 'n3']) await deployment.lab.cut('n1', { from });
+    };
+
+    for (const [fault, inject] of [
+      ['is cut off from the other nodes, but not from its client', cutOff],
+      ['loses power', () => deployment.lab.kill('n1')],
+    ] as const) {
+      it(`loses no acknowledged row if the primary's node ${fault}`, async () => {
+        await declare('pg1');
+        await deployment.ready(CLUSTER, 'pg1');
+        await whileWriting(async (writer) => {
+          await writer.waitForWrites(100);
+          await deployment.untilGuaranteed(CLUSTER, 'pg2');
+          await inject();
+          await deployment.until(CLUSTER, 'a failover', ({ primary }) => primary === 'pg2');
+          await writer.waitForWrites(20, 120_000);
+          await deployment.lab.repair();
+          await deployment.untilGuaranteed(CLUSTER, 'pg1');
+        });
+        await declare('pg2');
+      });
+    }
   });
 
   describe('under faults, with manual failover', () => {

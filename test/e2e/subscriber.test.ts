@@ -134,6 +134,7 @@ describe('a subscriber on a real Swarm', function () {
       for (const server of ['pg1', 'pg2']) {
         await eventually(async () => expect(await copiesOn(server)).to.equal('1'));
       }
+      await deployment.untilGuaranteed(SOURCE, '1 of pg1, pg2');
       await deployment.killContainer(`pgswarm-${SOURCE}-pg3`);
       await settled(({ primary }) => primary !== 'pg3');
       await untilFollowing();

@@ -8,6 +8,7 @@ import { waitFor } from '../lab/shell';
 import { inNode } from '../matrix/faults';
 import { Writer } from '../support/writer';
 import { Deployment } from './deployment';
+import { ASYNCHRONOUS } from './edited-cluster';
 
 const SECRET = 'shop-copy';
 const PUBLISHER = 'shop';
@@ -58,7 +59,13 @@ ${more}`;
       publications: [sales]
       from: { hosts: [${hosts}], user: copy, passwordSecret: ${SECRET} }
 `;
-    const text = cluster(SUBSCRIBER, primary, PORT + 1, isSubscribed ? more : '');
+    // A failover of the subscriber must be able to lose changes.
+    const text = cluster(
+      SUBSCRIBER,
+      primary,
+      PORT + 1,
+      `  ${ASYNCHRONOUS}${isSubscribed ? more : ''}`,
+    );
     await deployment.mustPgswarm('apply', '-f', deployment.file('reports.yaml', text));
   };
   const follows = async (): Promise<ClusterStatus> =>

@@ -5,6 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { type ClusterStatus } from '../../src/core/status';
 import { productImage } from '../lab/images';
 import { run } from '../lab/shell';
 import { BUCKET, BUCKET_KEYS, hasStore, openBucket, type Bucket } from '../support/bucket';
@@ -32,6 +33,25 @@ spec:
 ${SERVERS.map((name) => `    - { name: ${name}, node: { hostname: n${name.slice(2)} }, port: 5470 }`).join('\n')}
 `;
 
+const PAIR = 'plain';
+const PAIR_SERVICES = ['pg1', 'pg2'].map((server) => `pgswarm-${PAIR}-${server}`);
+/** The file omits `replication.synchronous`, which meant asynchronous replication in 0.5.0. */
+const PAIR_SPEC = `
+apiVersion: pgswarm.dev/v1
+kind: PostgresCluster
+metadata: { name: ${PAIR} }
+spec:
+  postgres: { version: 17, parameters: { shared_buffers: 32MB } }
+  network: { subnet: 10.0.223.0/24 }
+  primary: pg1
+  servers:
+    - { name: pg1, node: { hostname: n1 }, port: 5471 }
+    - { name: pg2, node: { hostname: n2 }, port: 5471 }
+`;
+
+const hasFormerDefault = ({ warnings = [] }: ClusterStatus): boolean =>
+  warnings.some(({ reason }) => reason === 'AsynchronousByDefault');
+
 describe(`an upgrade from ${PREVIOUS_RELEASE.version}`, function () {
   this.timeout(400_000);
   /** Run in reverse order, even if the setup fails halfway. */
@@ -39,6 +59,7 @@ describe(`an upgrade from ${PREVIOUS_RELEASE.version}`, function () {
   let deployment: Deployment;
   let checkout: string;
   let writer: Writer;
+  let pairWriter: Writer;
   let bucket: Bucket | null = null;
 
   const oldPgswarm = async (...args: readonly string[]): Promise<string> => {
@@ -128,10 +149,16 @@ describe(`an upgrade from ${PREVIOUS_RELEASE.version}`, function () {
     writer = new Writer((await must('connect', CLUSTER, '--with-password', '--direct')).trim());
     await writer.start();
     cleanups.push(() => writer.stop());
+    await oldPgswarm('apply', '-f', deployment.file('plain.yaml', PAIR_SPEC), '--wait', '200');
+    const pairUri = (await must('connect', PAIR, '--with-password')).trim();
+    pairWriter = new Writer(pairUri, { intervalMs: 50 });
+    await pairWriter.start();
+    cleanups.push(() => pairWriter.stop());
   });
 
   afterEach(async function () {
-    if (this.currentTest?.state === 'failed') await deployment.keepLogs(CLUSTER, 'upgrade');
+    if (this.currentTest?.state !== 'failed') return;
+    for (const cluster of [CLUSTER, PAIR]) await deployment.keepLogs(cluster, 'upgrade');
   });
 
   after(async () => {
@@ -148,6 +175,32 @@ describe(`an upgrade from ${PREVIOUS_RELEASE.version}`, function () {
     expect(await images()).to.deep.equal(all(RELEASE_IMAGE));
     expect(await endpointContainers()).to.deep.equal(containers);
     await expectEndpointServes();
+  });
+
+  it('keeps a pair that omits the durability asynchronous, and warns about it', async () => {
+    await deployment.until(PAIR, 'the warning AsynchronousByDefault', hasFormerDefault);
+    await pairWriter.waitForWrites(20);
+    expect(await deployment.ready(PAIR, 'pg1')).to.include({ synchronous: null });
+    expect(await deployment.asSuperuser(PAIR, 'pg1', 'show synchronous_standby_names')).to.equal(
+      '',
+    );
+  });
+
+  it('makes that pair synchronous on request, without a clone', async () => {
+    // A clone or a rewind would replace a server's marker with that of the other server.
+    const marker = (service: string): string => `/var/lib/pgswarm/data/pgdata/${service}.marker`;
+    for (const service of PAIR_SERVICES) {
+      await deployment.inside(service, ['install', '-m', '644', '/dev/null', marker(service)]);
+    }
+    await must('upgrade', PAIR);
+    await deployment.ready(PAIR, 'pg1');
+    expect(hasFormerDefault(await deployment.untilGuaranteed(PAIR, 'pg2'))).to.equal(false);
+    for (const service of PAIR_SERVICES) {
+      expect(await deployment.imageOf(service)).to.equal(productImage);
+      const markers = await deployment.inside(service, ['sh', '-c', `ls ${marker('*')}`]);
+      expect(markers).to.equal(marker(service));
+    }
+    await pairWriter.waitForWrites(20);
   });
 
   it('upgrades the servers and endpoints on request', async () => {
@@ -170,11 +223,15 @@ describe(`an upgrade from ${PREVIOUS_RELEASE.version}`, function () {
     expect(await images()).to.deep.equal(all(RELEASE_IMAGE));
     await deployment.ready(CLUSTER, 'pg1');
     await expectEndpointServes();
+    await deployment.ready(PAIR, 'pg1');
+    await pairWriter.waitForWrites(20);
   });
 
   it('loses no acknowledged writes', async () => {
     await writer.stop();
     expect(writer.acknowledged).to.be.above(1000);
     expect(await writer.missingOnPrimary()).to.deep.equal([]);
+    await pairWriter.stop();
+    expect(await pairWriter.missingOnPrimary()).to.deep.equal([]);
   });
 });

@@ -8,8 +8,6 @@ import { Deployment, ROOT } from './deployment';
 
 const CLUSTER = 'orders';
 const PAIR = readFileSync(join(ROOT, 'examples/pair.yaml'), 'utf8');
-/** An asynchronous pair may lose its last commits in a failover. */
-const SYNCHRONOUS = '  replication: { synchronous: { number: 1, durability: preferred } }\n';
 
 describe('other PostgreSQL versions on a real Swarm', function () {
   this.timeout(900_000);
@@ -29,7 +27,7 @@ describe('other PostgreSQL versions on a real Swarm', function () {
     it(`PostgreSQL ${version} loses no write when the primary's node dies`, async () => {
       const image = await buildVersionImage(deployment.lab.hostDocker, version);
       await deployment.lab.load(image);
-      const more = `  image: ${image}\n  endpoint: { pooling: transaction, nodes: [n3] }\n${SYNCHRONOUS}`;
+      const more = `  image: ${image}\n  endpoint: { pooling: transaction, nodes: [n3] }\n`;
       const text = PAIR.replace('version: 17', `version: ${version}`) + more;
       await deployment.mustPgswarm('apply', '-f', deployment.file('p.yaml', text), '--wait=300');
       expect(await deployment.sql(CLUSTER, 'show server_version')).to.match(
@@ -40,6 +38,7 @@ describe('other PostgreSQL versions on a real Swarm', function () {
         deployment,
         { cluster: CLUSTER, uri, table: 't', count: 2 },
         async () => {
+          await deployment.untilGuaranteed(CLUSTER, 'pg2');
           await deployment.lab.kill('n1');
           await deployment.until(CLUSTER, 'a failover', ({ primary }) => primary === 'pg2');
           await deployment.lab.start('n1');

@@ -47,7 +47,7 @@ const HUNTS: readonly FixedLife[] = [
   found(
     'boundary-failover',
     'the primary fails while it sends the padding of a switched segment',
-    '2,17,preferred,none,none',
+    '2,17,asynchronous,none,none',
     'full.1 commit.1 boundary-failover.1 commit.2 verify.1',
   ),
   found(

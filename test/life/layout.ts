@@ -1,13 +1,14 @@
 /** Draws the configuration of a life in a hunt. */
 import { Random } from '../sim/kernel/random';
-import { type Wanted } from './life';
+import { ASYNCHRONOUS, type Wanted } from './life';
 import { BUCKET } from './place/bucket';
 import { offSiteSecret } from './place/secrets';
 
 export interface Layout {
   readonly servers: number;
   readonly version: 17 | 18;
-  readonly durability: 'asynchronous' | 'preferred' | 'required';
+  /** `default` omits `replication.synchronous`. */
+  readonly durability: 'default' | 'asynchronous' | 'preferred' | 'required';
   /** Whether the third server applies its WAL with a delay. */
   readonly isDelayed: boolean;
   readonly retention: 'none' | 'keep-1' | 'keep-2' | 'max-age';
@@ -19,14 +20,14 @@ export function drawLayout(seed: number): Layout {
   const random = new Random(seed).fork('layout');
   // Each server costs CPU time, and a single one has no other copy that could hide a fault.
   const servers = random.pick([1, 1, 2, 2, 3]);
-  const durability = random.pick(['asynchronous', 'preferred', 'required'] as const);
+  const durability = random.pick(['default', 'asynchronous', 'preferred', 'required'] as const);
   const store = random.pick(['none', 'plain', 'tiers'] as const);
   // A tier matters only if the other rules expire backups.
   const expiring = ['keep-1', 'keep-2'] as const;
   return {
     servers,
     version: random.pick([17, 18, 18] as const),
-    durability: servers === 1 ? 'asynchronous' : durability,
+    durability: servers === 1 && durability !== 'asynchronous' ? 'default' : durability,
     isDelayed: random.chance(0.5) && servers === 3,
     retention: random.pick(
       store === 'tiers' ? expiring : (['none', 'none', 'max-age', 'max-age', ...expiring] as const),
@@ -37,7 +38,7 @@ export function drawLayout(seed: number): Layout {
 }
 
 const LAYOUT_TEXT =
-  /^([123]),(17|18),(asynchronous|preferred|required),(none|keep-[12]|max-age),(none|plain|tiers)(,summaries)?(,delayed)?$/;
+  /^([123]),(17|18),(default|asynchronous|preferred|required),(none|keep-[12]|max-age),(none|plain|tiers)(,summaries)?(,delayed)?$/;
 
 export const layoutText = (layout: Layout): string =>
   [
@@ -74,6 +75,13 @@ const RETENTION = {
   'max-age': { maxAge: '30d' },
 } as const;
 
+const REPLICATION = {
+  default: {},
+  asynchronous: ASYNCHRONOUS,
+  preferred: { replication: { synchronous: { number: 1, durability: 'preferred' } } },
+  required: { replication: { synchronous: { number: 1, durability: 'required' } } },
+} as const;
+
 export function wantedOf(layout: Layout): Wanted {
   const { servers, version, durability, isDelayed, store, summarizesWal } = layout;
   const retention = RETENTION[layout.retention];
@@ -94,9 +102,7 @@ export function wantedOf(layout: Layout): Wanted {
     ...(store === 'none' ? {} : { keys: [1] }),
     ...(isDelayed ? { serverFields: { pg3: { applyDelay: '2s' } } } : {}),
     more: {
-      ...(durability === 'asynchronous'
-        ? {}
-        : { replication: { synchronous: { number: 1, durability } } }),
+      ...REPLICATION[durability],
       ...(retention === null ? {} : { backup: { retention } }),
       ...(store === 'tiers' ? { archive: { remote: tiers } } : {}),
     },

@@ -2,6 +2,7 @@
  * One lifecycle test run, called a life: a local cluster and the model of its expected contents.
  */
 import { setTimeout as pause } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
 import { type ClusterStatus } from '../../src/core/status';
 import { type Layout } from './layout';
 import { type Situation } from './situations';
@@ -37,6 +38,12 @@ export interface Wanted {
   /** Further fields of the spec. */
   readonly more?: Readonly<Record<string, unknown>>;
 }
+
+/** The fields of a spec whose failovers may lose commits. */
+export const ASYNCHRONOUS = { replication: { synchronous: false } } as const;
+
+export const isAsynchronous = ({ more }: Wanted): boolean =>
+  isDeepStrictEqual(more?.['replication'], ASYNCHRONOUS.replication);
 
 export class Life {
   readonly place: Place;

@@ -16,6 +16,7 @@ export const SITUATIONS = [
   'one server',
   'a delayed standby',
   'synchronous replication',
+  'a standby with the default durability',
   'a retention policy',
   'a retention tier',
   'PostgreSQL 17',
@@ -55,7 +56,12 @@ export const situationsOf = (layout: Layout): readonly Situation[] => [
   `PostgreSQL ${layout.version}`,
   ...(layout.servers === 1 ? (['one server'] as const) : []),
   ...(layout.isDelayed ? (['a delayed standby'] as const) : []),
-  ...(layout.durability === 'asynchronous' ? [] : (['synchronous replication'] as const)),
+  ...(['preferred', 'required'].includes(layout.durability)
+    ? (['synchronous replication'] as const)
+    : []),
+  ...(layout.durability === 'default' && layout.servers > 1
+    ? (['a standby with the default durability'] as const)
+    : []),
   ...(layout.retention === 'none' ? [] : (['a retention policy'] as const)),
   ...(layout.store === 'tiers' ? (['a retention tier'] as const) : []),
 ];

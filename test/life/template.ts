@@ -16,7 +16,7 @@ import { eventually } from '../support/eventually';
 import { untilRestorable } from './checks/off-site-claims';
 import { claimsWritable } from './checks/writable';
 import { templateLayoutOf, wantedOf, type Layout } from './layout';
-import { document, Life, type Wanted } from './life';
+import { ASYNCHRONOUS, document, Life, type Wanted } from './life';
 import { type Model } from './model/model';
 import { MARKS } from './model/writes';
 import { CLUSTER, Place, type Template } from './place/place';
@@ -36,6 +36,8 @@ const WANTED: Wanted = {
   servers: ['pg1', 'pg2', 'pg3'],
   keys: [1],
   isSubscribed: true,
+  // The ordinary steps include a failover that loses a commit.
+  more: ASYNCHRONOUS,
   parameters: {
     ...{ shared_buffers: '16MB', max_connections: 40, max_prepared_transactions: 4 },
     // Only steps may commit transactions, so that recovery targets are exact.

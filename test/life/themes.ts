@@ -138,12 +138,13 @@ const NEEDS: Readonly<Record<string, (layout: Layout) => boolean>> = {
   'start-by-hand': ({ servers, durability }) => servers > 1 && durability !== 'required',
   'force-started': ({ servers, durability, isDelayed }) =>
     servers > 1 && !isDelayed && durability !== 'required',
-  'emptied-failover': ({ servers, durability }) => servers > 1 && durability === 'asynchronous',
-  'boundary-failover': ({ servers, durability, isDelayed }) =>
-    servers > 1 && !isDelayed && durability !== 'required',
-  'boundary-reconnect': ({ servers, isDelayed }) => servers > 1 && !isDelayed,
   roll: ({ durability }) => durability !== 'required',
   rekey: ({ store, durability }) => store === 'plain' && durability !== 'required',
+  // These steps promote a standby that has stopped receiving WAL.
+  'emptied-failover': ({ servers, durability }) => servers > 1 && durability === 'asynchronous',
+  'boundary-failover': ({ servers, durability, isDelayed }) =>
+    servers > 1 && !isDelayed && durability === 'asynchronous',
+  'boundary-reconnect': ({ servers, isDelayed }) => servers > 1 && !isDelayed,
   relocate: ({ servers }) => servers === 1,
   upgrade: ({ version }) => version === 17,
 };

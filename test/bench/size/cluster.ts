@@ -153,6 +153,8 @@ export class BenchCluster {
       network: { subnet: '10.66.1.0/24' },
       primary,
       servers,
+      // `crashPrimary` needs the promotion of a standby that lacks WAL.
+      replication: { synchronous: false },
       ...this.#spec,
     };
     const document = {

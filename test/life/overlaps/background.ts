@@ -2,7 +2,7 @@
 import { eventually } from '../../support/eventually';
 import { AcknowledgedRows, CREATE_ACKNOWLEDGED } from '../checks/acknowledged';
 import { IMPORTED_PASSWORD } from '../checks/owner-login';
-import { WAIT, type Life, type Wanted } from '../life';
+import { ASYNCHRONOUS, WAIT, type Life, type Wanted } from '../life';
 import { PAIR } from '../major-upgrade/scenarios';
 import { type UpgradeLife } from '../major-upgrade/upgrade-life';
 import { CLUSTER } from '../place/place';
@@ -13,7 +13,7 @@ import { untilSettled } from './overlap';
 const THREE: Wanted = { ...PAIR, servers: ['pg1', 'pg2', 'pg3'] };
 
 export const LAYOUTS: Readonly<Record<string, Wanted>> = {
-  asynchronous: THREE,
+  asynchronous: { ...THREE, more: ASYNCHRONOUS },
   synchronous: {
     ...THREE,
     more: { replication: { synchronous: { number: 1, durability: 'required' } } },

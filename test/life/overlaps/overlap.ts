@@ -7,7 +7,7 @@ import { type OperationKind } from '../../../src/core/operations/kinds';
 import { type ClusterStatus } from '../../../src/core/status';
 import { type Random } from '../../sim/kernel/random';
 import { type AcknowledgedRows } from '../checks/acknowledged';
-import { Difference, type Life } from '../life';
+import { Difference, isAsynchronous, type Life } from '../life';
 import { type Typed } from '../place/place';
 import { untilWell } from '../settle';
 import { checkSlowDump } from '../steps/slow-dump';
@@ -129,7 +129,7 @@ export async function overlap(life: Life, names: Pair, options: OverlapOptions):
     await rows.stop();
   }
   await life.place.sessions.close();
-  const mayLose = has('isLossy') && life.wanted.more?.['replication'] === undefined;
+  const mayLose = has('isLossy') && isAsynchronous(life.wanted);
   await (has('abandonsImport') ? rows.checkSource() : rows.check({ mayLose }));
   if (has('loads')) await checkSlowDump(life);
 }
