@@ -29,6 +29,8 @@ describe('clusters whose faults stay in place', () => {
     [623779, 'replace an isolated primary in time although the leadership returns to its node'],
     [630287, 'replace a former primary that is chosen again and cannot start'],
     [530688, 'name the forced promotion while isolated operators take turns'],
+    [20000001, 'name a way out if the disk hangs and failover is manual'],
+    [20000021, 'name a way out if the disk hangs and no standby is eligible'],
     [531382, 'keep the commits of an asynchronous successor that wrote without an operator'],
     [532064, 'resume writes with the advised durability if no standby is reachable'],
     [665033, 'move the leadership away from an isolated promotion target that cannot start'],

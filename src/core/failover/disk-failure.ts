@@ -16,17 +16,18 @@ const ASYNC_ERROR_TIMEOUT_MS = 10_000;
 export function findDiskFailoverBlocker(view: ClusterView, fault: DiskHealth): string | null {
   const { spec, state, servers } = view;
   if (servers.length === 1) return 'the cluster has no standby';
+  const forced = `. If the disk does not recover, power off its node, then run: pgswarm promote ${spec.cluster} SERVER --accept-data-loss --primary-is-dead`;
   // Processes that are blocked on disk I/O cannot exit, so lease expiry is the only proof that the
   // primary has been fenced.
   if (spec.failover.mode === 'manual' || state.contract === null) {
-    return 'automatic failover is disabled';
+    return `automatic failover is disabled${forced}`;
   }
   const timeoutMs = faultTimeoutMs(view, fault);
-  if (timeoutMs === null) return 'failover is disabled because failover.diskTimeout is 0s';
+  if (timeoutMs === null) return `failover is disabled because failover.diskTimeout is 0s${forced}`;
   const { eligible, rejected } = evaluateFailoverCandidates(view);
   if (eligible.length === 0) {
     const reasons = rejected.map(({ server, because }) => `${server}: ${because}`);
-    return `no standby can be promoted (${reasons.join('; ')})`;
+    return `no standby can be promoted (${reasons.join('; ')})${forced}`;
   }
   const waitMs = timeoutMs + spec.failover.delayMs;
   if (fault.stateAgeMs < waitMs) {

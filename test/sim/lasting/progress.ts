@@ -70,7 +70,7 @@ export class Progress {
     }
     if (flags === undefined) return ['L4', `the status names no command: ${message}`];
     try {
-      this.#promote(flags);
+      await this.#promote(flags);
     } catch (error) {
       return ['L4', `promote${flags} is refused: ${errorMessage(error)}`];
     }
@@ -208,7 +208,7 @@ export class Progress {
   }
 
   /** Acts as an administrator, who makes sure that the primary is down before saying so. */
-  #promote(flags: string): void {
+  async #promote(flags: string): Promise<void> {
     const world = this.#world;
     const primaryIsDead = flags.includes('--primary-is-dead');
     assertNoConflict(world.state!, { kind: 'promote' });
@@ -219,6 +219,11 @@ export class Progress {
         fault: CONTAINER_REMOVED,
         heal: CONTAINER_REMOVED.begin(node, world),
       });
+      // The command is refused while the primary's last report is fresh and shows it running.
+      const { situation } = this.#decided!;
+      if (buildClusterView(situation, situation.state!).primary?.asPrimary != null) {
+        await world.scheduler.runFor(STEADY_MS);
+      }
     }
     const request = {
       to: this.#survivors()[0]!.server,
