@@ -3,8 +3,9 @@ import { expect } from 'chai';
 import { buildClusterView } from '../../src/core/build-view';
 import { evaluateConditions } from '../../src/core/conditions/verdicts';
 import { collectWarnings } from '../../src/core/conditions/warnings';
-import { isSameSyncSet } from '../../src/core/replication/sync';
+import * as syncModule from '../../src/core/replication/sync';
 import { type Spec } from '../../src/core/spec/spec';
+import { replaced } from './mutants';
 import { play, writersAfter } from './script';
 import { type WorldEvent } from './world/journal';
 import { replicationOf, type World } from './world/world';
@@ -31,7 +32,8 @@ function watch(world: World) {
     countSetChanges: () =>
       events.filter(
         (each) =>
-          each.kind === 'state' && !isSameSyncSet(each.before!.sync.wanted, each.after.sync.wanted),
+          each.kind === 'state' &&
+          !syncModule.isSameSyncSet(each.before!.sync.wanted, each.after.sync.wanted),
       ).length,
     longestPauseMs() {
       const commits = events.filter(({ kind }) => kind === 'acknowledged').map(({ atMs }) => atMs);
@@ -91,6 +93,36 @@ describe('a cluster with the default durability', () => {
     expect(seen.condition('Ready')).to.match(/at least .*B of WAL.*--accept-data-loss/);
     world.node('n1').boot();
     expect(await writersAfter(world, 20_000)).to.deep.equal(['pg1']);
+  });
+
+  describe('whose primary is isolated just as its standby becomes synchronous', () => {
+    const script = async (world: World): Promise<void> => {
+      let heal: (() => void) | undefined;
+      world.node('n2').crash();
+      await world.scheduler.runFor(20_000);
+      world.listen((event) => {
+        if (event.kind === 'state' && event.after.sync.wanted !== null)
+          heal ??= isolate(world, 'n1');
+      });
+      world.node('n2').boot();
+      await world.scheduler.runFor(30_000);
+      heal!();
+    };
+
+    it('loses no commit', async () => expect(await play(script, PAIR)).to.equal(null));
+
+    it('violates S3 if the set is guaranteed as soon as it is assigned', async () => {
+      const { initialSyncState } = syncModule;
+      const restore = replaced(syncModule, {
+        initialSyncState: (wanted: Parameters<typeof initialSyncState>[0]) => ({
+          ...initialSyncState(wanted),
+          guaranteed: wanted,
+        }),
+        // This check would try to withdraw the premature guarantee without end.
+        isSyncOverridden: () => false,
+      });
+      expect(await play(script, PAIR).finally(restore)).to.match(/^S3: /);
+    });
   });
 
   for (const isPaused of [false, true]) {

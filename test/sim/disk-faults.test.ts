@@ -4,6 +4,7 @@ import sinon from 'sinon';
 import * as diskFailure from '../../src/core/failover/disk-failure';
 import * as promotion from '../../src/core/rules/promotion';
 import * as diskHealth from '../../src/core/servers/disk-health';
+import * as slowStandbys from '../../src/core/replication/slow-standbys';
 import { type Spec } from '../../src/core/spec/spec';
 import { runSeed, type RunOptions } from './run';
 import { type SimDisk } from './world/disk';
@@ -77,7 +78,7 @@ const SCENARIOS = {
     options: PAIR,
     faults: { pg2: ['frozen', 0, 40] },
     ...KEPT,
-    maxDowntimeMs: 14_000,
+    maxDowntimeMs: 3_000,
   },
   'a frozen standby is passed over': {
     faults: { pg2: ['frozen', 0, 60], pg1: ['failing', 30, 50] },
@@ -205,7 +206,7 @@ const MUTANTS: readonly (readonly [string, keyof typeof SCENARIOS, string, () =>
     'a stalled standby stays synchronous',
     'a frozen standby stops blocking commits',
     'downtime',
-    () => sinon.stub(diskHealth, 'hasPersistentDiskFault').returns(false),
+    () => sinon.stub(slowStandbys, 'reportSlowStandbys').returns({}),
   ],
   [
     'a stalled primary is assumed to have stopped',

@@ -303,10 +303,10 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a failover ignores the synchronous quorum',
     invariant: 'S3',
-    faults: ['primary killed while a standby is frozen', 'slow disk of a standby'],
+    faults: ['primary killed while the most advanced standby restarts'],
     servers: 3,
     synchronous: ANY_1,
-    caughtBy: 25,
+    caughtBy: 2,
     seedsMax: 100,
     install: () =>
       replaced(syncModule, { checkFailoverQuorum: () => ({ isMet: true, missing: '' }) }),
@@ -317,6 +317,7 @@ export const MUTANTS: readonly Mutant[] = [
     faults: FAULTS.map(({ name }) => name),
     servers: 2,
     synchronous: null,
+    caughtBy: 20,
     seedsMax: 200,
     install: (): Undo => {
       const { checkDataLoss } = candidateWalModule;
@@ -374,32 +375,12 @@ export const MUTANTS: readonly Mutant[] = [
       ),
   },
   {
-    name: 'a synchronous set is guaranteed as soon as it is assigned',
-    invariant: 'S3',
-    faults: ['primary killed while its standbys lag'],
-    servers: 2,
-    synchronous: { ...ANY_1, durability: 'preferred' },
-    caughtBy: 13,
-    seedsMax: 60,
-    install: (): Undo => {
-      const { initialSyncState } = syncModule;
-      return replaced(syncModule, {
-        initialSyncState: (wanted: Parameters<typeof initialSyncState>[0]) => ({
-          ...initialSyncState(wanted),
-          guaranteed: wanted,
-        }),
-        // This check would try to withdraw the premature guarantee without end.
-        isSyncOverridden: () => false,
-      });
-    },
-  },
-  {
     name: 'an old primary is rewound although it has the only copy of acknowledged commits',
     invariant: 'S4',
-    faults: ['primary killed while a standby is frozen', 'slow disk of a standby'],
+    faults: ['primary killed while the most advanced standby restarts'],
     servers: 3,
     synchronous: ANY_1,
-    caughtBy: 25,
+    caughtBy: 2,
     seedsMax: 100,
     install: () =>
       replaced(syncModule, { checkFailoverQuorum: () => ({ isMet: true, missing: '' }) }),
