@@ -101,8 +101,9 @@ describe('a cluster with the default durability', () => {
       world.node('n2').crash();
       await world.scheduler.runFor(20_000);
       world.listen((event) => {
-        if (event.kind === 'state' && event.after.sync.wanted !== null)
+        if (event.kind === 'state' && event.after.sync.wanted !== null) {
           heal ??= isolate(world, 'n1');
+        }
       });
       world.node('n2').boot();
       await world.scheduler.runFor(30_000);

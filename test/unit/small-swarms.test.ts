@@ -212,12 +212,18 @@ describe('the predictions for a small Swarm', () => {
           .map((cell) => cell.trim()),
       )
       .filter(([first = '']) => first in managers);
-    expect(rows).to.have.length(6);
-    for (const [where = '', mode = '', replication, ...documented] of rows) {
+    const cases = rows.flatMap(([where, mode, ...documented]) =>
+      (mode === 'either' ? ['automatic', 'manual'] : [mode]).map((each) => [
+        where,
+        each,
+        ...documented,
+      ]),
+    );
+    expect(cases).to.have.length(6);
+    for (const [where = '', mode = '', ...documented] of cases) {
       const declared = {
         ...pairSpec,
         failover: { mode: mode as 'automatic' | 'manual' },
-        ...(replication === 'synchronous' ? { replication: PREFERRED } : {}),
       };
       const critical = findCriticalNodes(plannedLayout(declared, nodesWith(managers[where]!)));
       const effectOf = (node: string, otherwise: string): string => {

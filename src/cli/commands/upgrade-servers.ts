@@ -84,8 +84,9 @@ export async function run(
 /** Gives a cluster from before 0.6.0 the current default of `replication.synchronous`. */
 async function adoptDefault(ports: CliPorts, view: ClusterView): Promise<boolean> {
   const { spec } = view.situation.record;
-  if (!hasFormerDefault(spec, view.situation.state) || !(await isOperatorNewer(ports, '0.5')))
+  if (!hasFormerDefault(spec, view.situation.state) || !(await isOperatorNewer(ports, '0.5'))) {
     return false;
+  }
   await submitRequest(ports, spec.cluster, {
     verb: 'upgrade',
     message: `${ports.user} made synchronous replication the default`,

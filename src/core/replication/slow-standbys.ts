@@ -3,7 +3,7 @@
  * `pg_stat_replication`. PostgreSQL disconnects only a standby that is silent for much longer.
  */
 import { type Lsn } from '../postgres/lsn';
-import { along } from '../postgres/position';
+import { hasMoved, hasReached, positionAt, type Position } from '../postgres/position';
 import { type PrimaryReport, type StreamingStandby } from '../protocol';
 
 /** The sampling interval while a standby is overdue. */
@@ -30,11 +30,11 @@ interface Pace {
 
 export interface StandbyPaces {
   readonly atMs: number;
-  readonly primaryLsn: Lsn | null;
+  readonly primaryEnd: Position | null;
   readonly standbys: ReadonlyMap<string, Pace>;
 }
 
-export const NO_PACES: StandbyPaces = { atMs: -Infinity, primaryLsn: null, standbys: new Map() };
+export const NO_PACES: StandbyPaces = { atMs: -Infinity, primaryEnd: null, standbys: new Map() };
 const NOT_STREAMING: Pace = { flushedLsn: null, behindMs: 0, silentMs: 0, slowUntilMs: -Infinity };
 
 /** Adds a sample. All samples must come from one run of the primary. */
@@ -50,9 +50,13 @@ export function trackPaces(
     const isBehind =
       flushedLsn !== null &&
       pace.flushedLsn !== null &&
-      along(sample).compare(flushedLsn, before.primaryLsn ?? flushedLsn) < 0;
+      !hasReached(positionAt(sample, flushedLsn), before.primaryEnd, {
+        diverged: true,
+        unknown: true,
+      });
     const behindMs = isBehind ? pace.behindMs + elapsedMs : 0;
-    const silentMs = isBehind && flushedLsn === pace.flushedLsn ? pace.silentMs + elapsedMs : 0;
+    const isSilent = isBehind && !hasMoved(pace, { ...pace, flushedLsn }, 'flushedLsn');
+    const silentMs = isSilent ? pace.silentMs + elapsedMs : 0;
     const isSlow = silentMs >= SILENT_MAX_MS || behindMs >= BEHIND_MAX_MS;
     const slowUntilMs = isSlow ? atMs + PROBATION_MS : pace.slowUntilMs;
     return { flushedLsn, behindMs, silentMs, slowUntilMs };
@@ -61,7 +65,7 @@ export function trackPaces(
   const standbys = [...before.standbys.keys(), ...rows.keys()].map(
     (name) => [name, advance(before.standbys.get(name) ?? NOT_STREAMING, rows.get(name))] as const,
   );
-  return { atMs, primaryLsn: sample.lsn, standbys: new Map(standbys) };
+  return { atMs, primaryEnd: positionAt(sample, sample.lsn), standbys: new Map(standbys) };
 }
 
 export const isAnyOverdue = ({ standbys }: StandbyPaces): boolean =>

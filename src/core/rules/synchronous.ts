@@ -101,8 +101,9 @@ export function isWaitingInVain(view: ClusterView): boolean {
 /** Why a cluster from before 0.6.0 gets the default now, or null if it does not. */
 function findAdoptionCause({ state, situation, spec }: ClusterView): string | null {
   if (state.usesDefaultDurability === true) return null;
-  if (!omitsDurability(situation.record.spec))
+  if (!omitsDurability(situation.record.spec)) {
     return 'the cluster file sets replication.synchronous';
+  }
   const { window } = spec.update;
   const isOpen = window !== undefined && isInUpdateWindow(window, situation.now);
   return isOpen ? 'the update window is open' : null;

@@ -83,8 +83,9 @@ function tooMany(at: string, number: number, standbys: number): ValidationFindin
  */
 function checkCommits(spec: SpecDraft): ValidationFinding[] {
   const { replication, postgres, servers = [], sharedStorage } = spec;
-  if (replication?.synchronous === false || servers.length < 2 || sharedStorage !== undefined)
+  if (replication?.synchronous === false || servers.length < 2 || sharedStorage !== undefined) {
     return [];
+  }
   return Object.entries(postgres?.parameters ?? {}).flatMap(([name, value]) => {
     if (name.toLowerCase() !== 'synchronous_commit' || value === undefined) return [];
     const text = formatParameterValue(value).toLowerCase();

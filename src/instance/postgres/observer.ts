@@ -199,8 +199,9 @@ export class PostgresObserver {
       if (details !== null) this.#slotCopies.triggerSync(sample, details);
       const running = await this.#trackTimeline(sample);
       if (running === null) return;
-      if (running.state === 'primary')
+      if (running.state === 'primary') {
         this.#paces = trackPaces(this.#paces, running, performance.now());
+      }
       const { freeBytes, connections, version } = this.#details ?? {};
       const observed = {
         ...running,

@@ -165,8 +165,9 @@ export class Progress {
     const names = survivors.map(({ server }) => server);
     if (names.includes(state.primary ?? '')) return true;
     const isAsynchronous = this.#world.spec.replication.isAsynchronous === true;
-    if (state.sync.wanted === null && !(isAsynchronous && this.#witnesses.exist(names)))
+    if (state.sync.wanted === null && !(isAsynchronous && this.#witnesses.exist(names))) {
       return false;
+    }
     // A survivor that is behind another cannot know that the rest was never acknowledged.
     const isFit = ({ server, end, data }: Postgres): boolean =>
       priorities[server] !== 0 &&
