@@ -22,8 +22,22 @@ export function describeUnresponsiveServer(server: ServerView, view: ClusterView
       : ` for ${String(Math.round((view.nowMs - server.lastSeenMs) / 1000))} s`;
   const task = server.task === null ? '' : ` (Swarm task state: ${server.task.state})`;
   return hasReportGracePeriodElapsed(view) || server.lastSeenMs !== null
-    ? `${server.name}${where} has not reported${age}${task}`
+    ? `${server.name}${where} has not reported${age}${task}${describeLostLink(server, view)}`
     : `${server.name}${where} has not reported yet${task}`;
+}
+
+/** By this time, Swarm has noticed a failed node, and the operators have tried taking turns. */
+const LOST_LINK_AFTER_MS = 90_000;
+
+/** The leader keeps its role while a different cluster commits, even if it cannot reach this one. */
+function describeLostLink(server: ServerView, view: ClusterView): string {
+  const { swarm, nowMs, situation, primary } = view;
+  const isNodeUp = swarm?.nodes.some(({ id, state }) => id === server.nodeId && state === 'ready');
+  const silentMs = nowMs - (server.lastSeenMs ?? situation.observation.leadingSinceMs);
+  const isRunning = isNodeUp === true && server.task?.state === 'running';
+  return isRunning && primary?.asPrimary == null && silentMs > LOST_LINK_AFTER_MS
+    ? ". If the other managers can reach that node, restart the operator leader's container"
+    : '';
 }
 
 export const describePausedNode = (hostname: string): string =>
