@@ -364,11 +364,12 @@ function phaseOf(view: ClusterView, conditions: readonly Condition[]): ClusterPh
   return isImporting ? 'Creating' : 'Degraded';
 }
 
-function synchronousOf({ state, situation, spec }: ClusterView): SyncReplicationStatus | null {
-  const declared = situation.record.spec.replication.synchronous ?? spec.replication.synchronous;
-  const { wanted, guaranteed } = state.sync;
-  const isConcerned = wanted !== null || guaranteed !== null || declared !== null;
-  if (!isConcerned) return null;
+/** Null if the cluster has no standby with its own copy, or is meant to be asynchronous. */
+function synchronousOf(view: ClusterView): SyncReplicationStatus | null {
+  const { wanted, guaranteed } = view.state.sync;
+  const hasCopies = view.servers.length > 1 && !usesSharedStorage(view);
+  const isExpected = hasCopies && view.spec.replication.isAsynchronous !== true;
+  if (wanted === null && guaranteed === null && !isExpected) return null;
   return {
     wanted: wanted === null ? null : describeSyncSet(wanted),
     guaranteed: guaranteed === null ? null : describeSyncSet(guaranteed),

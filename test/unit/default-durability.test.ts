@@ -2,7 +2,11 @@
 import { expect } from 'chai';
 import { validateDocument } from '../../src/adapters/files/documents';
 import { runCli } from '../../src/cli/main';
+import { buildClusterView } from '../../src/core/build-view';
+import { decide } from '../../src/core/decide';
 import { stateRecordName } from '../../src/core/names';
+import { findChanges } from '../../src/core/notifications/changes';
+import { buildClusterStatus } from '../../src/core/status';
 import { type PrimaryReport } from '../../src/core/protocol';
 import { resolveReplication } from '../../src/core/replication/default-durability';
 import { NO_PACES, reportSlowStandbys, trackPaces } from '../../src/core/replication/slow-standbys';
@@ -11,7 +15,7 @@ import { type Spec } from '../../src/core/spec/spec';
 import { type ClusterState } from '../../src/core/state';
 import { acts, portsOf, recordingOutput, running, world } from '../support/cli-ports';
 import { document, server } from '../support/documents';
-import { empty } from '../support/world';
+import { empty, withState } from '../support/world';
 
 const ANY_1 = { mode: 'any', number: 1, durability: 'preferred' };
 const THREE = [server('pg1', 'n1'), server('pg2', 'n2'), server('pg3', 'n3')];
@@ -56,6 +60,30 @@ describe('the default durability', () => {
       synchronous: null,
       isAsynchronous: true,
     });
+  });
+});
+
+describe('commits with only one copy', () => {
+  const statusOf = (situation: ClusterSnapshot) =>
+    buildClusterStatus(buildClusterView(situation, situation.state!), decide(situation));
+
+  it('are shown if the default has no standby to wait for', () => {
+    const { synchronous } = statusOf(running(specOf({ failover: { mode: 'manual' } })));
+    expect(synchronous).to.deep.equal({ wanted: null, guaranteed: null });
+    const declared = specOf({ replication: { synchronous: false } });
+    expect(statusOf(running(declared)).synchronous).to.equal(null);
+  });
+
+  it('are notified after two minutes', () => {
+    const fenced = withState(running(specOf()), { fenced: ['pg2'] });
+    const status = statusOf(acts({ ...fenced, now: '2026-01-01T00:11:00.000Z' }));
+    const { announced } = findChanges(undefined, status, '2026-01-01T00:11:00.000Z');
+    const sentAt = (time: string): string =>
+      findChanges(announced, status, `2026-01-01T${time}.000Z`)
+        .notifications.map(({ message }) => message)
+        .join();
+    expect(sentAt('00:12:59')).not.to.include('only one copy');
+    expect(sentAt('00:13:00')).to.include('new commits have only one copy, on pg1');
   });
 });
 
