@@ -37,6 +37,8 @@ export interface Report {
    * reports are ignored.
    */
   readonly sequence: number;
+  /** Set if the previous report has had no response. The server may be unable to receive anything. */
+  readonly isUnanswered?: true;
   /**
    * The assignment that this instance is carrying out; null until it receives one. The task is
    * included because the operator can trust a "stopped" report only if the instance was told to

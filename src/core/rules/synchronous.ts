@@ -57,9 +57,10 @@ function reportOf({ state, primary }: ClusterView): PrimaryReport | null {
  */
 function stepOf(view: ClusterView): SyncStep | null {
   const report = reportOf(view);
-  // Do not change the synchronous standbys while the primary's disk is stalled. The primary could
-  // not apply the change, and a failover would depend on the current durability guarantee.
-  if (report === null || findDiskFault(view.primary)?.state === 'stalled') return null;
+  // A primary that receives nothing, or whose disk is stalled, only seems to have lost its standbys.
+  // It could not apply a change, and its replacement depends on the current guarantee.
+  if (report === null || view.primary?.report?.isUnanswered === true) return null;
+  if (findDiskFault(view.primary)?.state === 'stalled') return null;
   const { sync, primary } = view.state;
   // Exclude standbys that are about to switch to cascading replication, because they will stop
   // acknowledging commits. They keep streaming from the primary until they have been removed from

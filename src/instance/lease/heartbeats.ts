@@ -77,10 +77,11 @@ export class HeartbeatSender {
   async sendHeartbeat(): Promise<number> {
     const { control } = this.#ports;
     const sentAtMs = elapsedMs();
+    const contact = this.#answered < this.#sent ? { isUnanswered: true as const } : {};
     const number = (this.#sent += 1);
     this.#lastLoopAtMs = sentAtMs;
     try {
-      const answer = await control.sendHeartbeat(this.#ports.report());
+      const answer = await control.sendHeartbeat({ ...this.#ports.report(), ...contact });
       // Ignore this response if a later report has already been answered, because its assignment
       // and lease are out of date.
       if (number < this.#answered) return HEARTBEAT_INTERVAL_MS;
