@@ -83,6 +83,44 @@ describe('a cluster with the default durability', () => {
     );
   }
 
+  for (const offsetMs of [0, 250, 500, 750]) {
+    scenario(`replaces a primary that can send but not receive (${offsetMs})`, async (world) => {
+      await world.scheduler.runFor(offsetMs);
+      const heal = world.network.cut({ channels: null, from: null, to: 'n1' });
+      expect(await writersAfter(world, 25_000)).to.deep.equal(['pg2']);
+      heal();
+    });
+  }
+
+  scenario(
+    'replaces a primary that fails 15 seconds after one of two standbys',
+    async (world) => {
+      world.changeSpec((spec) => ({
+        ...spec,
+        servers: spec.servers.map(({ upstream: _, ...each }) => each),
+      }));
+      await world.scheduler.runFor(5_000);
+      world.node('n2').crash();
+      await world.scheduler.runFor(15_000);
+      world.node('n1').crash();
+      expect(await writersAfter(world, 8_000)).to.deep.equal(['pg3']);
+      for (const node of ['n1', 'n2']) world.node(node).boot();
+    },
+    { servers: 3 },
+  );
+
+  scenario(
+    'keeps its primary if the operator fails soon after the standby',
+    async (world, seen) => {
+      world.node('n2').crash();
+      await world.scheduler.runFor(15_000);
+      world.node('n4').crash();
+      expect(await writersAfter(world, 10_000)).to.deep.equal(['pg1']);
+      expect(seen.count('not-writable')).to.equal(0);
+      for (const node of ['n2', 'n4']) world.node(node).boot();
+    },
+  );
+
   scenario('waits for its primary if the standby has missed commits', async (world, seen) => {
     world.node('n2').crash();
     await world.scheduler.runFor(20_000);
@@ -98,14 +136,14 @@ describe('a cluster with the default durability', () => {
   describe('whose primary is isolated just as its standby becomes synchronous', () => {
     const script = async (world: World): Promise<void> => {
       let heal: (() => void) | undefined;
-      world.node('n2').crash();
+      const reconnect = world.network.cut({ channels: ['replication'], from: 'n1', to: 'n2' });
       await world.scheduler.runFor(20_000);
       world.listen((event) => {
         if (event.kind === 'state' && event.after.sync.wanted !== null) {
           heal ??= isolate(world, 'n1');
         }
       });
-      world.node('n2').boot();
+      reconnect();
       await world.scheduler.runFor(30_000);
       heal!();
     };

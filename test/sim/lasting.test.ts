@@ -31,6 +31,8 @@ describe('clusters whose faults stay in place', () => {
     [530688, 'name the forced promotion while isolated operators take turns'],
     [20000001, 'name a way out if the disk hangs and failover is manual'],
     [20000021, 'name a way out if the disk hangs and no standby is eligible'],
+    [20000093, 'name the forced failover while a new leader waits for the lease'],
+    [20000115, 'name the manual failover in every turn of the operators'],
     [531382, 'keep the commits of an asynchronous successor that wrote without an operator'],
     [532064, 'resume writes with the advised durability if no standby is reachable'],
     [665033, 'move the leadership away from an isolated promotion target that cannot start'],

@@ -409,7 +409,7 @@ const CASES: readonly Case[] = [
   {
     name: 'the primary is not reporting',
     situation: withReport(asked, 'pg1', null),
-    rule: 'sync-reduced',
+    rule: null,
   },
   {
     name: 'the primary is still in an earlier term',

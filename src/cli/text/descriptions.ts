@@ -40,7 +40,7 @@ export const COMMAND_DESCRIPTIONS = {
   },
   apply: {
     description:
-      'Validates a cluster file and applies it, creating the cluster if it does not exist. The operator makes the changes in the background. With --wait, the command shows progress until the cluster is ready.',
+      'Validates a cluster file and applies it, creating the cluster if it does not exist. The operator makes the changes in the background. With --wait, the command shows progress until the cluster is ready. If --wait fails, the file remains applied, so a switchover that was refused starts once it is possible.',
     summary: 'create or update a cluster',
     examples: [
       'pgswarm apply -f examples/pair.yaml --wait',
@@ -204,7 +204,7 @@ export const COMMAND_DESCRIPTIONS = {
   },
   promote: {
     description:
-      'Promotes a standby by switchover, or by failover if the primary is down. If the promotion is unsafe, the command explains why and makes no changes. On success, it shows how to update the cluster file.',
+      'Promotes a standby by switchover, or by failover if the primary is down. If the promotion is unsafe, the command explains why. It waits if the cause may be temporary, and otherwise makes no changes. On success, it shows how to update the cluster file.',
     summary: 'promote a standby to primary',
     examples: [
       'pgswarm promote orders pg2',

@@ -121,12 +121,28 @@ export function checkDataLoss(
   return quorum.isMet ? checkMostAdvanced(candidate, standbys, view.state) : quorum.missing;
 }
 
+/** Says what each standby may lack while there is no guarantee, as sentences to append to a message. */
+export function describeMissedCommits(view: ClusterView): string {
+  const { state, spec, servers } = view;
+  if (spec.replication.isAsynchronous === true || getCommitHolders(state.sync) !== null) return '';
+  const sentences = servers.flatMap((server) => {
+    const receivedLsn = highestReceivedLsn(server);
+    if (receivedLsn === null) return [];
+    const position = positionOf({ server, receivedLsn, priority: 0 });
+    return `. ${server.name}: ${describeUnprotectedCommits(position, view)}`;
+  });
+  return sentences.join('');
+}
+
 function describeUnprotectedCommits(position: Position, view: ClusterView): string {
   const known = lastKnownPrimaryPosition(view);
   const bytes =
     known === null ? null : bytesBehind(position, known, { diverged: null, unknown: null });
+  const unit = [1024 ** 2, 1024].find((each) => (bytes ?? 0) >= each) ?? 1;
   const amount =
-    bytes === null || bytes <= 0 ? 'an unknown amount' : `at least ${formatSize(bytes)}`;
+    bytes === null || bytes <= 0
+      ? 'an unknown amount'
+      : `at least ${formatSize(bytes - (bytes % unit))}`;
   return `the standby may lack commits that ${view.state.primary ?? 'the primary'} acknowledged without it (${amount} of WAL), so promotion requires --accept-data-loss`;
 }
 

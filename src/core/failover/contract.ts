@@ -18,6 +18,8 @@ import { hasAutomaticFailover } from './two-managers';
 
 /** A server that has not reported for this long is removed from `LeaseContract.peers`. */
 const PEER_REPORT_TIMEOUT_MS = 60_000;
+/** Applies instead if the guarantee does not depend on the server, so that no failover waits for it. */
+const DISPENSABLE_PEER_TIMEOUT_MS = 10_000;
 
 /** Returns how many peers may be unreachable when the primary asks them to extend its lease. */
 export const maxUnreachablePeers = (contract: LeaseContract | null): number =>
@@ -187,9 +189,11 @@ function isPeer(server: ServerView, view: ClusterView): boolean {
   // A synchronous standby may have the only copy of a commit, so it must remain promotable.
   if (isRetiring(server, view) && !isInSyncSet(state, name)) return false;
   const lastContactMs = lastSeenMs ?? situation.observation.leadingSinceMs;
+  const isDispensable = view.spec.replication.synchronous !== null && !isInSyncSet(state, name);
+  const timeoutMs = isDispensable ? DISPENSABLE_PEER_TIMEOUT_MS : PEER_REPORT_TIMEOUT_MS;
   const isGone =
     primary?.asPrimary != null &&
-    (nowMs - lastContactMs > PEER_REPORT_TIMEOUT_MS || keepsRestarting(server, view));
+    (nowMs - lastContactMs > timeoutMs || keepsRestarting(server, view));
   return !isGone && (isKnownPeer(name, view) || isReceivingWal(server, view));
 }
 

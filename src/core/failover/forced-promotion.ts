@@ -87,11 +87,12 @@ const OUTAGE_MS = 30_000;
 export function isOutageUnattended(view: ClusterView): boolean {
   const { situation, nowMs, primary, state } = view;
   const { acceptedAtMs, leadingSinceMs, isCutOff } = situation.observation;
-  // A change of leader resets the outage timer, and operators that are cut off keep taking turns.
+  // A change of leader resets the outage timer, and the operators may keep taking turns.
   const isLasting =
     nowMs - (acceptedAtMs ?? leadingSinceMs) > OUTAGE_MS ||
     isPrimaryNodeDown(view) ||
-    isCutOff === true;
+    isCutOff === true ||
+    (primary?.lastSeenMs === null && primary.taskError !== null);
   if (primary?.report?.problem === null || !isLasting) return false;
   return (
     state.change === null && (detectPrimaryFailure(view) ?? describeUnconfirmedPeers(view)) === null

@@ -1,4 +1,5 @@
 /** Rules that check the volumes and PostgreSQL health of a running cluster's servers. */
+import { describeMissedCommits } from '../failover/candidate-wal';
 import { describeForcedPromotion, isOutageUnattended } from '../failover/forced-promotion';
 import { chooseUpstream, buildUpstreamStatus } from '../replication/cascade';
 import { hasDelayedReplay } from '../replication/delayed';
@@ -85,7 +86,7 @@ export const serverRules: readonly Rule[] = [
         : (server.report.problem?.message ??
           findDataVolumeProblem(server, view) ??
           `${server.name} is ${server.report.busy ?? server.report.postgres.state}`)) +
-      (isOutageUnattended(view) ? describeForcedPromotion(view) : ''),
+      (isOutageUnattended(view) ? describeMissedCommits(view) + describeForcedPromotion(view) : ''),
     condition: ({ report }) => ({
       type: 'Ready',
       reason: report === null ? 'PrimaryUnknown' : (report.problem?.reason ?? 'PrimaryStarting'),

@@ -28,6 +28,7 @@ import { setSyncState } from '../transitions/roles';
 import { buildStateUpdateSteps, rule, type FailedCondition, type Rule } from './rule';
 import {
   eligibleSyncStandbys,
+  isInReconnectGracePeriod,
   lastResortField,
   toSyncCandidate,
 } from '../replication/sync-candidates';
@@ -268,8 +269,10 @@ export const synchronousReplicationRules: readonly Rule[] = [
       const absent = missingStandbys(view, report);
       return wanted.names.length - absent.length < wanted.number ? absent : null;
     },
-    because: (absent, { state }) =>
-      `writes are blocked: each commit must reach ${describeSyncSet(state.sync.wanted)}, but ${absent.join(' and ')} ${pluralize(absent.length, 'is', 'are')} not streaming`,
+    because: (absent, view) =>
+      isInReconnectGracePeriod(view)
+        ? `commits are waiting for ${absent.join(' and ')} to connect to the new primary`
+        : `writes are blocked: each commit must reach ${describeSyncSet(view.state.sync.wanted)}, but ${absent.join(' and ')} ${pluralize(absent.length, 'is', 'are')} not streaming`,
     condition: notSynchronous('SyncStandbyMissing'),
   }),
   rule<string>({
@@ -319,7 +322,8 @@ export const synchronousReplicationRules: readonly Rule[] = [
       const isCounted =
         declared?.durability === 'preferred' || declared === view.spec.replication.synchronous;
       const number = isCounted ? (declared?.number ?? 0) : 0;
-      return state.primary !== null && (state.sync.wanted?.number ?? 0) < number ? number : null;
+      const isReduced = (state.sync.wanted?.number ?? 0) < number;
+      return view.primary?.asPrimary != null && isReduced ? number : null;
     },
     because: (number, { state, primary }) => {
       const slow = primary?.asPrimary?.slowStandbys?.join(' and ');
