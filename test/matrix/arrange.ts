@@ -109,6 +109,12 @@ async function deposeSwarmLeader({ deployment }: MatrixCluster, leader: string):
   await waitFor('another node to lead the Swarm', leaderMaxMs, async () =>
     (await swarmLeader(deployment.lab)) === leader ? undefined : true,
   );
+  // A promotion that overtakes the demotion can leave the node a worker.
+  await waitFor(`${leader} to become a worker`, leaderMaxMs, async () => {
+    const format = '{{.Swarm.ControlAvailable}}';
+    const { stdout } = await deployment.lab.exec(leader, ['docker', 'info', '--format', format]);
+    return stdout.trim() === 'false' ? true : undefined;
+  });
   await deployment.docker(['node', 'promote', leader]);
   await deployment.lab.repair();
 }
