@@ -1,10 +1,11 @@
 /** Names the command that replaces a primary when the operator cannot do so safely. */
 import { hasNoDataDirectory } from '../restore/lost-volume';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
-import { type ClusterView, type ServerView } from '../situation';
+import { hasReportGracePeriodElapsed, type ClusterView, type ServerView } from '../situation';
 import {
   describeUnconfirmedPeers,
   detectPrimaryFailure,
+  isLeaseExpired,
   isPrimaryNodeDown,
 } from './primary-failure';
 import { evaluateFailoverCandidates } from './candidates';
@@ -88,11 +89,14 @@ export function isOutageUnattended(view: ClusterView): boolean {
   const { situation, nowMs, primary, state } = view;
   const { acceptedAtMs, leadingSinceMs, isCutOff } = situation.observation;
   // A change of leader resets the outage timer, and the operators may keep taking turns.
+  const isInherited =
+    primary?.lastSeenMs === null &&
+    (primary.taskError !== null || (hasReportGracePeriodElapsed(view) && isLeaseExpired(view)));
   const isLasting =
     nowMs - (acceptedAtMs ?? leadingSinceMs) > OUTAGE_MS ||
     isPrimaryNodeDown(view) ||
     isCutOff === true ||
-    (primary?.lastSeenMs === null && primary.taskError !== null);
+    isInherited;
   if (primary?.report?.problem === null || !isLasting) return false;
   return (
     state.change === null && (detectPrimaryFailure(view) ?? describeUnconfirmedPeers(view)) === null

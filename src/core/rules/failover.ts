@@ -309,8 +309,10 @@ export const failoverRules: readonly Rule[] = [
     },
     because: (found, view) => {
       const { change, evaluation } = found;
-      const advice =
-        found.phaseAgeMs > 2 * view.spec.failover.ttlMs ? describeForcedPromotion(view) : '';
+      // The wall clock decides only about the advice. The age of the phase restarts with each leader.
+      const ageMs = Date.parse(view.situation.now) - Date.parse(change.startedAt);
+      const isOverdue = Math.max(ageMs, found.phaseAgeMs) > 2 * view.spec.failover.ttlMs;
+      const advice = isOverdue ? describeForcedPromotion(view) : '';
       if (change.harmless === null) {
         return `${change.from} may still be accepting writes: ${view.state.contract === null ? 'it needs no lease' : 'its lease has not expired'}, and its shutdown has not been confirmed${advice}`;
       }
