@@ -67,12 +67,17 @@ export class ManagedPair {
     await this.#installation.until(this.cluster, 'complete again', isWhole);
   }
 
-  async kill({ primary, servers }: ClusterStatus): Promise<void> {
+  /** Returns after the failover. The node is paused until then, so that the primary cannot restart. */
+  async kill({ primary, servers, term }: ClusterStatus): Promise<void> {
     const node = servers.find(({ name }) => name === primary)?.node;
     if (node == null) throw new Error(`${this.cluster} has no primary on a node`);
     // The trailing dot excludes the endpoint container, whose name has the same prefix.
     const container = `$(docker ps -q -f 'name=pgswarm-${this.cluster}-${primary ?? ''}\\.')`;
-    await this.#installation.lab.exec(node, ['sh', '-c', `docker kill ${container}`]);
+    const setAvailability = `docker node update ${node} --availability`;
+    const { lab } = this.#installation;
+    await lab.exec(node, ['sh', '-c', `${setAvailability} pause && docker kill ${container}`]);
+    await this.#installation.until(this.cluster, 'in a new term', (status) => status.term > term);
+    await lab.exec(node, ['sh', '-c', `${setAvailability} active`]);
   }
 
   /** Removes the cluster with its data. */

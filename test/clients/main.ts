@@ -134,10 +134,8 @@ async function main(): Promise<void> {
     await pair.switchOver(Promise.resolve());
   });
   const before = await installation.status(cluster);
-  const { term } = before!;
   const killed = await measure(async () => {
     await pair.kill(before!);
-    await installation.until(cluster, 'running with a new primary', (status) => status.term > term);
   });
   const head = ['client', 'errors', 'longest wait, s', 'lost rows', 'errors', 'wait', 'lost'];
   const rows = all.map(({ name }) => [

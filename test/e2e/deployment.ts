@@ -312,6 +312,20 @@ export class Deployment {
     });
   }
 
+  /** Kills the primary's container. A new one could resume the role, so none starts before the failover. */
+  async forceFailover(cluster: string): Promise<void> {
+    const { primary, term } = (await this.status(cluster))!;
+    await this.replacing(`pgswarm-${cluster}-${primary ?? ''}`, async ({ node, id }) => {
+      await this.docker(['node', 'update', '--availability', 'pause', node]);
+      try {
+        await this.lab.exec(node, ['docker', 'kill', id]);
+        await this.until(cluster, 'another term', (status) => status.term > term);
+      } finally {
+        await this.docker(['node', 'update', '--availability', 'active', node]);
+      }
+    });
+  }
+
   /** Does something that makes Swarm replace a service's container, and waits for the new one. */
   async replacing(service: string, what: (old: Container) => Promise<void>): Promise<void> {
     const [old] = await this.containers(service);

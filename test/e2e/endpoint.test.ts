@@ -146,12 +146,11 @@ describe('the endpoint of a pair', function () {
   });
 
   it('holds clients during a failover, and routes them to the new primary', async () => {
-    const { term } = await deployment.ready(CLUSTER, 'pg1');
+    await deployment.ready(CLUSTER, 'pg1');
     const beganAtMs = Date.now();
     const clients = await whileWriting('unplanned', async (writing) => {
       const sinceMs = performance.now();
-      await deployment.killContainer('pgswarm-orders-pg1');
-      await deployment.until(CLUSTER, 'another term', (status) => status.term > term);
+      await deployment.forceFailover(CLUSTER);
       await Promise.all(writing.map(async (client) => await client.untilWritten(10)));
       const waits = writing.map((client) => client.longestWait(sinceMs)?.waitMs ?? 0);
       console.log(`      longest wait of a client: ${Math.max(...waits).toFixed(0)} ms`);

@@ -61,7 +61,7 @@ describe('notifications', function () {
   it('delivers a failover despite a failing receiver and a change of the leader', async () => {
     await deployment.until(CLUSTER, 'automatic failover', ({ lease }) => lease?.peers.length === 1);
     isAccepting = false;
-    await deployment.killContainer(`pgswarm-${CLUSTER}-pg1`);
+    await deployment.forceFailover(CLUSTER);
     await eventually(async () => {
       expect(await deployment.mustPgswarm('status', CLUSTER)).to.match(
         /Could not notify json[^]*HTTP\s+503/,

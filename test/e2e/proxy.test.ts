@@ -105,9 +105,8 @@ describe('a transparent endpoint', function () {
     const writers = { cluster: CLUSTER, uri, table: 'changing', count: 4 };
     const clients = await whileClientsWrite(deployment, writers, async () => {
       await declare({ primary: 'pg2' });
-      const { term } = await deployment.ready(CLUSTER, 'pg2');
-      await deployment.killContainer('pgswarm-orders-pg2');
-      await deployment.until(CLUSTER, 'another term', (status) => status.term > term);
+      await deployment.ready(CLUSTER, 'pg2');
+      await deployment.forceFailover(CLUSTER);
     });
     // New connections wait, so each change of primary costs a client only its open connection.
     expect(Math.max(...clients.map(({ errors }) => errors.length))).to.be.at.most(4);

@@ -135,7 +135,7 @@ describe('a subscriber on a real Swarm', function () {
         await eventually(async () => expect(await copiesOn(server)).to.equal('1'));
       }
       await deployment.untilGuaranteed(SOURCE, '1 of pg1, pg2');
-      await deployment.killContainer(`pgswarm-${SOURCE}-pg3`);
+      await deployment.forceFailover(SOURCE);
       await settled(({ primary }) => primary !== 'pg3');
       await untilFollowing();
     });
