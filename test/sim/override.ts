@@ -38,7 +38,8 @@ export async function overrideUnobserved(
   const reconnect = obstacle === 'pause' ? () => undefined : cut('control');
   const heal = cut('replication');
   disableSynchronousStandbys(world);
-  await scheduler.runFor(random.between(1_500, 2_500));
+  // The edit is visible a second after the reload, and has been undone a second later.
+  await scheduler.runFor(random.between(2_500, 3_500));
   if (obstacle === 'short cut') reconnect();
   await scheduler.runFor(NOTICED_MS);
   const failed = obstacle === 'outage' ? world.nodes : [node];
