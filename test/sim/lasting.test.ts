@@ -34,6 +34,7 @@ describe('clusters whose faults stay in place', () => {
     [20000093, 'name the forced failover while a new leader waits for the lease'],
     [20000254, 'name the forced failover in an election that an earlier leader began'],
     [20000293, 'name the forced failover of a primary that no leader hears'],
+    [20000308, 'name the forced failover of a primary that failed before this leader'],
     [20000115, 'name the manual failover in every turn of the operators'],
     [531382, 'keep the commits of an asynchronous successor that wrote without an operator'],
     [532064, 'resume writes with the advised durability if no standby is reachable'],

@@ -89,9 +89,9 @@ export function isOutageUnattended(view: ClusterView): boolean {
   const { situation, nowMs, primary, state } = view;
   const { acceptedAtMs, leadingSinceMs, isCutOff } = situation.observation;
   // A change of leader resets the outage timer, and the operators may keep taking turns.
-  const isInherited =
-    primary?.lastSeenMs === null &&
-    (primary.taskError !== null || (hasReportGracePeriodElapsed(view) && isLeaseExpired(view)));
+  const isStillDown =
+    hasReportGracePeriodElapsed(view) && (primary?.report?.problem != null || isLeaseExpired(view));
+  const isInherited = acceptedAtMs === null && (primary?.taskError != null || isStillDown);
   const isLasting =
     nowMs - (acceptedAtMs ?? leadingSinceMs) > OUTAGE_MS ||
     isPrimaryNodeDown(view) ||
