@@ -1,4 +1,4 @@
-# Two servers behind an endpoint: port 6432 on either node routes clients to the primary.
+# Clients outside the Swarm reach the primary at port 6432 of either node, and must use TLS.
 # Two applications share the cluster, each with its own role and database. To deploy everything:
 #
 #   pgswarm apply -f examples/endpoint.yaml --wait
@@ -14,17 +14,12 @@ spec:
   postgres:
     version: 17
   servers:
-    - { name: pg1, node: { hostname: n1 }, port: 5452 }
-    - { name: pg2, node: { hostname: n2 }, port: 5452 }
-  network:
-    subnet: 10.0.204.0/24
+    - { name: pg1, node: { hostname: n1 } }
+    - { name: pg2, node: { hostname: n2 } }
   endpoint:
     port: 6432
     # This port routes clients to the standby.
     readOnlyPort: 6433
-    # Clients hold a server connection only during a transaction. Remove this setting if your
-    # application uses LISTEN, SET or session-level advisory locks.
-    pooling: transaction
   roles:
     - { name: web, connectionLimit: 50 }
     - { name: billing, connectionLimit: 10 }

@@ -6,19 +6,15 @@ metadata:
   name: shop
 spec:
   postgres: { version: 17, database: shop, owner: shop }
-  network:
-    subnet: 10.0.207.0/24
   primary: pg1
   servers:
-    - { name: pg1, node: { hostname: n1 }, port: 5462 }
-    - { name: pg2, node: { hostname: n2 }, port: 5462 }
+    - { name: pg1, node: { hostname: n1 } }
+    - { name: pg2, node: { hostname: n2 } }
   bootstrap:
     import:
       secret: shop-source # contains postgresql://shop:PASSWORD@db/shop
       network: shop_default
       follow: true
   endpoint:
-    port: 6462
-    pooling: none
     # The endpoint takes over the name once the old service has been removed.
     networks: [{ name: shop_default, aliases: [db] }]

@@ -11,10 +11,7 @@ metadata:
 spec:
   postgres:
     version: 17
-  network:
-    subnet: 10.0.202.0/24
   primary: pg1
   servers:
-    # Servers on the same node need different ports.
-    - { name: pg1, node: { labels: { pgswarm: here } }, port: 5432 }
-    - { name: pg2, node: { labels: { pgswarm: here } }, port: 5433 }
+    - { name: pg1, node: { labels: { pgswarm: here } } }
+    - { name: pg2, node: { labels: { pgswarm: here } } }

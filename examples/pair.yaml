@@ -1,6 +1,6 @@
 # Two servers on two nodes: the smallest cluster that survives the loss of a node.
 # Commits wait for the standby while it is available. An automatic failover loses none of them.
-# This example takes no backups. For production, see production.yaml or run `pgswarm init NAME`.
+# Applications connect to the host `orders`, and any moment of the last seven days can be restored.
 #
 #   pgswarm apply -f examples/pair.yaml
 #   pgswarm status orders
@@ -17,9 +17,6 @@ spec:
     parameters:
       shared_buffers: 128MB
       max_connections: 100
-  network:
-    # Choose any unused private address range.
-    subnet: 10.0.200.0/24
   # To switch over, change this to pg2 and apply the file again.
   primary: pg1
   servers:

@@ -1,9 +1,6 @@
 # yaml-language-server: $schema=../crds/postgrescluster.schema.json
 #
-# Before going live, consider:
-# - off-site backups (archive.remote)
-# - mandatory TLS (tls.mode)
-# - client access rules (postgres.hba)
+# To survive the loss of all nodes, add an off-site store (archive.remote).
 apiVersion: pgswarm.dev/v1
 kind: PostgresCluster
 metadata:
@@ -21,27 +18,23 @@ spec:
     limits: { memory: 4GB }
   primary: pg1
   servers:
-    - { name: pg1, node: { hostname: n1 }, port: 5434 }
-    - { name: pg2, node: { hostname: n2 }, port: 5434 }
-    - { name: pg3, node: { hostname: n3 }, port: 5434 }
-  replication:
-    # Each commit waits for one standby. Writes block while both standbys are unavailable.
-    synchronous: { number: 1, durability: required }
+    - { name: pg1, node: { hostname: n1 } }
+    - { name: pg2, node: { hostname: n2 } }
+    - { name: pg3, node: { hostname: n3 } }
+    # A standby is promoted automatically only if it has every acknowledged commit.
   endpoint:
-    # Applications connect to this port on any server's node and are routed to the primary.
-    port: 6434
-    # Pass connections through unchanged. Use transaction for pooling and error-free switchovers.
+    # Applications join the network pgswarm-payments_apps, and connect to payments.
+    # No port is published. For clients outside the Swarm, name one, which also requires TLS:
+    # port: 6432
+    # Pass connections through unchanged.
     pooling: none
   backup:
-    # Take a base backup every day at 02:00 UTC.
+    # Take a base backup at once, and then every day at 02:00 UTC.
     schedules:
       - { name: nightly, schedule: '0 2 * * *' }
-    # Keep the last seven backups, and the WAL for point-in-time recovery from them.
-    retention: { keep: 7 }
-    # Run a restore drill every Sunday at 04:00 UTC.
-    drill: { schedule: '0 4 * * 0' }
-  network:
-    # If you omit the subnet, pgswarm chooses a free one.
-    subnet: 10.0.206.0/24
+    # Keep every moment of the last seven days restorable, and at least two backups.
+    retention: { keep: 2, maxAge: 7d }
+    # A weekly restore drill needs space for a second copy of the data:
+    # drill: { schedule: '0 4 * * 0' }
 
 # To generate a file like this for your own Swarm, run `pgswarm init NAME`.

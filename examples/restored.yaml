@@ -13,13 +13,10 @@ spec:
     # These names must match the source cluster. The owner gets a new password.
     database: app
     owner: app
-  network:
-    subnet: 10.0.203.0/24
   primary: pg1
   servers:
-    # Server pg1 of `orders` is also on n1 and already uses port 5432.
-    - { name: pg1, node: { hostname: n1 }, port: 5442 }
-    - { name: pg2, node: { hostname: n2 }, port: 5442 }
+    - { name: pg1, node: { hostname: n1 } }
+    - { name: pg2, node: { hostname: n2 } }
   bootstrap:
     restore:
       from: orders

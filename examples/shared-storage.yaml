@@ -9,13 +9,11 @@ metadata:
 spec:
   postgres:
     version: 17
-  network:
-    subnet: 10.0.205.0/24
   sharedStorage:
     # This path must be mounted on every node and writable by UID 999.
     path: /mnt/databases
   primary: pg1
   servers:
-    - { name: pg1, node: { hostname: n1 }, port: 5441 }
-    - { name: pg2, node: { hostname: n2 }, port: 5441 }
-    - { name: pg3, node: { hostname: n3 }, port: 5441 }
+    - { name: pg1, node: { hostname: n1 } }
+    - { name: pg2, node: { hostname: n2 } }
+    - { name: pg3, node: { hostname: n3 } }

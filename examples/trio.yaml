@@ -21,14 +21,11 @@ spec:
     hba:
       - host ledger ledger all scram-sha-256
       - host all all all reject
-  network:
-    subnet: 10.0.201.0/24
   primary: pg1
   servers:
-    # Port 5440 avoids a conflict with any cluster that uses the default port, 5432.
-    - { name: pg1, node: { hostname: n1 }, port: 5440 }
-    - { name: pg2, node: { hostname: n2 }, port: 5440 }
-    - { name: pg3, node: { labels: { rack: c } }, port: 5440 }
+    - { name: pg1, node: { hostname: n1 } }
+    - { name: pg2, node: { hostname: n2 } }
+    - { name: pg3, node: { labels: { rack: c } } }
   switchover:
     # Refuse a switchover if the target lags by more than this.
     maxLag: 16MB

@@ -1,5 +1,5 @@
 /** Defines `doctor` and the commands that generate or read cluster files. */
-import { type Command } from 'commander';
+import { Option, type Command } from 'commander';
 import {
   collectOptionValues,
   parseCountOption,
@@ -32,8 +32,12 @@ export function createClusterFileCommands(
         '--off-site <URL>',
         'add off-site copies: s3://BUCKET/PREFIX, azure://ACCOUNT/CONTAINER, sftp://USER@HOST/PATH (/~/PATH in the home directory) or volume://NAME, with other fields as query parameters',
       )
-      .option('--private', 'publish no port; applications connect over an overlay network')
-      .option('--require-tls', 'reject unencrypted connections')
+      .option(
+        '--publish',
+        'publish ports on the nodes for clients outside the Swarm, and require TLS',
+      )
+      .addOption(new Option('--private', 'publish no port (the default)').conflicts('publish'))
+      .option('--require-tls', 'reject unencrypted connections, even if no port is published')
       .action(async (name: string, options: InitOptions) => {
         setExitCode(await lazyCommands.init().run(ports, name, options));
       }),

@@ -6,7 +6,6 @@ import { createCommandError } from './exit';
 import { queryLeaderWithRetry } from './operator/leader';
 import { type CliPorts } from './ports';
 import { usesExtendedOffSiteSettings } from '../core/remote/spec';
-import { isPrivateCluster } from '../core/spec/private-cluster';
 
 /** Lists the features in use that were added in 0.3.0, other than storage locations. */
 function listNewFeatures({ bootstrap, endpoint, tls, roles = [] }: Spec): readonly string[] {
@@ -34,7 +33,7 @@ export async function assertOperatorSupports(ports: CliPorts, spec: Spec): Promi
       'Could not use the off-site settings in the cluster file, because the operator is older than 0.4.0. To upgrade, run: pgswarm upgrade';
     throw createCommandError('VersionTooOld', text);
   }
-  if (isPrivateCluster(spec) && !(await isOperatorNewer(ports, '0.4'))) {
+  if (spec.network.publishPorts !== undefined && !(await isOperatorNewer(ports, '0.4'))) {
     const text =
       'Could not use network.publishPorts, because the operator is older than 0.5.0 and would publish the ports. To upgrade, run: pgswarm upgrade';
     throw createCommandError('VersionTooOld', text);

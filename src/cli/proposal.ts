@@ -7,7 +7,7 @@ import { listSpecChangeImpacts, type SpecChangeImpact } from '../core/spec/chang
 import { hasErrors } from '../core/spec/findings';
 import { isVolumeOfCluster, NO_CLUSTER_LABEL_VALUE, specRecordName } from '../core/names';
 import { type Spec, type SpecRecord } from '../core/spec/spec';
-import { listExistingClusters, withDataVersion } from '../operator/accept-spec';
+import { listExistingClusters, readFormerDefaults, withDataVersion } from '../operator/accept-spec';
 import { loadCluster } from './cluster';
 import { validateClusterFile, printFindings } from './documents';
 import { retryDuringElection } from './election';
@@ -41,10 +41,14 @@ export async function buildSpecProposal(
 ): Promise<SpecProposal | null> {
   const access = ports.connect();
   const { store } = access;
-  const [others, swarm] = await retryDuringElection(ports, () =>
-    Promise.all([listExistingClusters(store), access.observe(NO_CLUSTER_LABEL_VALUE)]),
+  const [others, swarm, formerDefaults] = await retryDuringElection(ports, () =>
+    Promise.all([
+      listExistingClusters(store),
+      access.observe(NO_CLUSTER_LABEL_VALUE),
+      readFormerDefaults(store),
+    ]),
   );
-  const checked = validateClusterFile(file, others, swarm);
+  const checked = validateClusterFile(file, others, { ...swarm, formerDefaults });
   printFindings(ports.output, checked);
   const { spec, document, findings } = checked;
   if (spec === null || hasErrors(findings)) return null;
@@ -52,14 +56,16 @@ export async function buildSpecProposal(
     store.read<SpecRecord>(specRecordName(spec.cluster)),
   );
   const { nodes } = swarm;
+  const declared = {
+    ...buildSpecRecord(spec, document, ports),
+    formerDefaults: formerDefaults.get(spec.cluster) ?? [],
+  };
   if (present === null) {
     const consequences = await outdatedSourceWarnings(ports, spec, others);
-    return { ...compare(null, buildSpecRecord(spec, document, ports)), consequences, nodes };
+    return { ...compare(null, declared), consequences, nodes };
   }
   const record = present.value;
-  const proposed = await retryDuringElection(ports, () =>
-    withDataVersion(store, buildSpecRecord(spec, document, ports), record),
-  );
+  const proposed = await retryDuringElection(ports, () => withDataVersion(store, declared, record));
   const proposal = { ...compare(record, proposed), nodes };
   const consequences = [...staleFileWarnings(file, record), ...proposal.consequences];
   return proposal.outcome === 'changed' ? { ...proposal, consequences } : proposal;
@@ -134,7 +140,7 @@ function compare(present: SpecRecord | null, proposed: SpecRecord): Omit<SpecPro
       present: spec,
       changes,
       consequences: [],
-      record: present,
+      record: { ...present, document: proposed.document },
     };
   }
   const record = { ...proposed, generation: before + 1, deletion };

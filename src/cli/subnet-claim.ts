@@ -7,7 +7,6 @@
 import { errorMessage, OperatingError } from '../core/errors';
 import { NO_CLUSTER_LABEL_VALUE } from '../core/names';
 import { type Store, type StoredRecord } from '../core/ports';
-import { applySpecDefaults } from '../core/spec/defaults';
 import { chooseClusterSubnet } from '../core/spec/free-subnet';
 import { type PostgresCluster } from '../core/spec/generated';
 import {
@@ -55,10 +54,8 @@ export async function storeNewClusterSpec(
         swarm,
       );
       if (free === subnet) {
-        return await acceptSpec(store, {
-          ...submission,
-          spec: applySpecDefaults(document, subnet),
-        });
+        const spec = { ...submission.spec, network: { ...submission.spec.network, subnet } };
+        return await acceptSpec(store, { ...submission, spec });
       }
       subnet = free;
     } finally {

@@ -564,6 +564,7 @@ type DoctorCode =
   | 'DefaultPortTaken'
   | 'DiskFilling'
   | 'DockerSilent'
+  | 'FormerDefaults'
   | 'GitFollowed'
   | 'GitNotFollowed'
   | 'HostnamesRepeat'

@@ -27,7 +27,12 @@ import {
 } from './major-upgrade/types';
 import { type CancelledRequest } from './operations/kinds';
 import { type ConfirmedLsns, type WalPosition } from './replication/types';
-import { type DelayedStandbySpec, type SyncReplicationSpec, type Spec } from './spec/spec';
+import {
+  type DelayedStandbySpec,
+  type SyncReplicationSpec,
+  type Spec,
+  type SpecRecord,
+} from './spec/spec';
 
 /**
  * The cluster's state record. It holds everything that must survive an operator restart and cannot
@@ -589,7 +594,7 @@ export type UpgradeMemory = Pick<
   | 'majorUpgrade'
 >;
 
-export interface ClusterIdentity extends UpgradeMemory {
+export interface ClusterIdentity extends UpgradeMemory, Pick<SpecRecord, 'formerDefaults'> {
   readonly uid: string;
   readonly systemIdentifier: string | null;
   readonly logins?: LoginRotations;

@@ -33,7 +33,7 @@ import {
   usesSharedStorage,
   findSharedStorageTakeoverBlocker,
 } from './shared-storage/shared-storage';
-import { endpointNodes, type ServerView, type ClusterView } from './situation';
+import { type ServerView, type ClusterView } from './situation';
 import { type SpecSource, type AppliedGitRevision } from './spec/spec';
 import {
   type LastRoleChange,
@@ -72,7 +72,8 @@ import { type DiskHealth, type VolumeSpace } from './storage/types';
 export type { BackupStatus, ScheduleStatus } from './backup/status';
 export type { Condition } from './conditions/tracking';
 export type { GitSourceProblem } from './conditions/verdict';
-import { isPrivateCluster } from './spec/private-cluster';
+import { listEndpointAddresses } from './endpoint/addresses';
+import { publishesEndpointPorts, publishesServerPorts } from './spec/published-ports';
 import { endpointAlias, POSTGRES_PORT } from './names';
 
 export interface ClusterStatus {
@@ -401,15 +402,11 @@ export const findUnmetRequiredCondition = ({ conditions }: ClusterStatus): Condi
     .filter(({ reason }) => reason !== 'MajorUpgradeUnconfirmed')
     .find(({ status, reason }) => status === 'False' || reason === AWAITING_EVIDENCE_REASON);
 
-function endpointsOf({ spec, servers, swarm }: ClusterView): readonly string[] {
-  const { cluster, endpoint } = spec;
-  if (endpoint === undefined) return [];
-  if (isPrivateCluster(spec)) return [`${endpointAlias(cluster, 'rw')}:${POSTGRES_PORT}`];
-  const nodes =
-    endpoint.nodes === undefined
-      ? servers.flatMap(({ nodeId }) => swarm?.nodes.find(({ id }) => id === nodeId) ?? [])
-      : endpointNodes(endpoint.nodes, swarm);
-  return [...new Set(nodes.map(({ address }) => `${address}:${endpoint.port}`))];
+function endpointsOf(view: ClusterView): readonly string[] {
+  const { spec } = view;
+  return spec.endpoint === undefined || publishesEndpointPorts(spec)
+    ? listEndpointAddresses(view, 'rw')
+    : [`${endpointAlias(spec.cluster, 'rw')}:${POSTGRES_PORT}`];
 }
 
 function serverStatus(view: ClusterView, server: ServerView): ServerStatus {
@@ -445,7 +442,7 @@ const findingMessage = (wanted: string, { findings }: Decision): string | null =
 
 /** The address in use, which differs from the declared one until the service has been updated. */
 function addressOf(view: ClusterView, { nodeId, spec, service }: ServerView): string | null {
-  const port = isPrivateCluster(view.spec) ? null : spec.port;
+  const port = publishesServerPorts(view.spec) ? spec.port : null;
   const actual = service === null ? { nodeId, port } : readPlacement(service);
   const node = view.swarm?.nodes.find(({ id }) => id === (actual.nodeId ?? nodeId));
   return node === undefined || actual.port === null ? null : `${node.address}:${actual.port}`;

@@ -8,13 +8,16 @@ import { type ExistingCluster } from '../core/spec/existing-clusters';
 import { OperatingError } from '../core/errors';
 import { CLUSTER_LABEL, specRecordName, stateRecordName } from '../core/names';
 import {
+  type FormerDefault,
   type Spec,
   type SpecRecord,
   type SpecSource,
   type AppliedGitRevision,
 } from '../core/spec/spec';
-import { type ClusterState } from '../core/state';
+import { type ClusterIdentity, type ClusterState } from '../core/state';
 import { type Store, type StoredRecord } from '../core/ports';
+import { identityRecordName } from '../core/recovery/identity';
+import { listFormerDefaults } from '../core/spec/former-defaults';
 import { withActiveStorage } from '../core/storage/active';
 import { getDataVersion } from '../core/major-upgrade/task';
 
@@ -75,9 +78,10 @@ async function trySubmit(store: Store, submission: SpecSubmission): Promise<Acce
   requireOrder(submission, present?.value ?? null);
   assertExpectedGeneration(submission, present?.value.generation ?? 0);
   if (present === null) {
-    await store.create(specRecordName(cluster), buildRecord(submission, 1, null), {
-      [CLUSTER_LABEL]: cluster,
-    });
+    const identity = await store.read<ClusterIdentity>(identityRecordName(cluster));
+    const formerDefaults = identity === null ? [] : listFormerDefaults(identity.value);
+    const record = { ...buildRecord(submission, 1, null), formerDefaults };
+    await store.create(specRecordName(cluster), record, { [CLUSTER_LABEL]: cluster });
     return { outcome: 'created', generation: 1 };
   }
   const { generation, deletion } = present.value;
@@ -89,7 +93,8 @@ async function trySubmit(store: Store, submission: SpecSubmission): Promise<Acce
     await updateSourceHistory(store, present, submission);
     return { outcome: 'unchanged', generation };
   }
-  const record = buildRecord(submission, generation + 1, present.value);
+  const formerDefaults = listFormerDefaults(present.value);
+  const record = { ...buildRecord(submission, generation + 1, present.value), formerDefaults };
   await store.update(present, await withDataVersion(store, record, present.value));
   return { outcome: 'changed', generation: generation + 1 };
 }
@@ -147,6 +152,23 @@ export async function listExistingClusters(store: Store): Promise<readonly Exist
   });
 }
 
+/** A cluster that is created again, or recovered in a new Swarm, has the defaults of its predecessor. */
+export async function readFormerDefaults(
+  store: Store,
+): Promise<ReadonlyMap<string, readonly FormerDefault[]>> {
+  const records = await store.list();
+  // A spec record is listed after the identity, and so replaces it.
+  const entries = ['identity', 'spec'].flatMap((kind) =>
+    records.flatMap(({ name, value }) => {
+      const [, cluster = '', suffix] = name.split('.');
+      return suffix === kind && value !== null
+        ? [[cluster, listFormerDefaults(value as ClusterIdentity | SpecRecord)] as const]
+        : [];
+    }),
+  );
+  return new Map(entries);
+}
+
 function buildRecord(
   submission: SpecSubmission,
   generation: number,
@@ -179,8 +201,13 @@ async function updateSourceHistory(
 ): Promise<void> {
   const { source, document } = submission;
   // A file from Git becomes the source even if a user has already applied the same spec.
-  const origin = source.kind === 'git' ? { source, document } : {};
-  const next = { ...present.value, ...sourceHistory(submission, present.value), ...origin };
+  const origin = source.kind === 'git' ? { source } : {};
+  const next = {
+    ...present.value,
+    document,
+    ...sourceHistory(submission, present.value),
+    ...origin,
+  };
   if (!isDeepStrictEqual(next, present.value)) await store.update(present, next);
 }
 

@@ -5,7 +5,7 @@ import { NO_CLUSTER_LABEL_VALUE } from '../core/names';
 import { type Store, type Swarm } from '../core/ports';
 import { type SpecAllowlists } from '../core/spec/allowlists';
 import { checkImageVersion } from '../core/spec/image-version';
-import { listExistingClusters } from './accept-spec';
+import { listExistingClusters, readFormerDefaults } from './accept-spec';
 
 export interface ValidationPorts {
   readonly store: Store;
@@ -19,7 +19,8 @@ export async function validateSubmittedDocument(
   { store, swarm, images, allowed }: ValidationPorts,
 ): Promise<ValidationResult> {
   const others = await listExistingClusters(store);
-  const context = { ...(await swarm.observe(NO_CLUSTER_LABEL_VALUE)), allowed };
+  const formerDefaults = await readFormerDefaults(store);
+  const context = { ...(await swarm.observe(NO_CLUSTER_LABEL_VALUE)), allowed, formerDefaults };
   const result = validateDocument(document, others, context);
   const { spec } = result;
   if (spec?.image == null) return result;

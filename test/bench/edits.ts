@@ -61,7 +61,7 @@ async function switchOver(
   source: 'webhook' | 'apply',
 ): Promise<readonly [untilCommitMs: number, pauseMs: number]> {
   const { deployment, jane, uri } = setting;
-  const file = deployment.file('edited.yaml', fileWith(primary));
+  const file = deployment.directFile('edited.yaml', fileWith(primary));
   if (source === 'webhook') jane.write(FILE, fileWith(primary)).push(`Promote ${primary}`);
   const times = await underLoad(uri, async (writer) => {
     const sinceMs = writer.now();

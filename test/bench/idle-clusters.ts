@@ -37,9 +37,8 @@ async function createPairs(deployment: Deployment, count: number): Promise<void>
   for (let index = 0; index < count; index += 1) {
     const text = example
       .replaceAll('orders', `idle${index}`)
-      .replace('10.0.200', `10.0.${200 + index}`)
       .replaceAll('} }', `}, port: ${5500 + index} }`);
-    await deployment.mustPgswarm('apply', '-f', deployment.file('idle.yaml', text));
+    await deployment.mustPgswarm('apply', '-f', deployment.directFile('idle.yaml', text));
     await deployment.ready(`idle${index}`);
   }
 }

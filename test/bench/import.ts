@@ -3,12 +3,11 @@
  * `pg_restore -j2` on the same node, and the write downtime of a cutover under load. The history table has
  * 100,000 rows and no key, so the cutover copies it.
  */
-import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { expect } from 'chai';
 import { queryOnce } from '../e2e/clients-writing';
-import { Deployment, ROOT } from '../e2e/deployment';
-import { SHOP, startShopDatabase, stopShopDatabase } from '../e2e/shop-database';
+import { Deployment } from '../e2e/deployment';
+import { SHOP, startShopDatabase, stopShopDatabase, writeImportFile } from '../e2e/shop-database';
 import { PlainClient } from '../support/plain-client';
 import { summarise } from './statistics';
 
@@ -48,7 +47,7 @@ const onSource = async (deployment: Deployment, script: string): Promise<string>
 /** Counts from `apply` until the copy has been verified, analyzed and synced. */
 async function measureCopy(deployment: Deployment): Promise<number> {
   const startMs = performance.now();
-  await deployment.mustPgswarm('apply', '-f', join(ROOT, 'examples/import.yaml'));
+  await deployment.mustPgswarm('apply', '-f', writeImportFile(deployment));
   const isCopied = (status: { import?: { phase: string } }): boolean =>
     status.import?.phase === 'following';
   await deployment.until(CLUSTER, 'the end of the copy', isCopied, TIMEOUT_MS);
@@ -115,12 +114,7 @@ async function main(): Promise<void> {
     for (let run = 0; run < Number(values.runs); run += 1) {
       times.baseline.push(Number(await onSource(deployment, BASELINE)));
       times.copy.push(await measureCopy(deployment));
-      await deployment.mustPgswarm(
-        'apply',
-        '-f',
-        join(ROOT, 'examples/import.yaml'),
-        '--wait=3600',
-      );
+      await deployment.mustPgswarm('apply', '-f', writeImportFile(deployment), '--wait=3600');
       times.cutover.push(await measureCutover(deployment, uri));
       console.error(JSON.stringify(times));
       await compareRows(deployment, uri);

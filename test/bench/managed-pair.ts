@@ -1,10 +1,11 @@
 /** A pgswarm cluster that switches over by applying an edited cluster file, as a user would. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { load } from 'js-yaml';
+import { dump, load } from 'js-yaml';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type ClusterStatus } from '../../src/core/status';
 import { type Installation } from './installation';
+import { withDirectAccess } from '../support/documents';
 
 /** The switchover result that `pgswarm status` reports. */
 export interface Reported {
@@ -94,7 +95,7 @@ export class ManagedPair {
     const folder = mkdtempSync(join(tmpdir(), 'pgswarm-bench-'));
     const file = join(folder, `${this.cluster}.yaml`);
     try {
-      writeFileSync(file, text);
+      writeFileSync(file, dump(withDirectAccess(load(text))));
       await this.#installation.pgswarm('apply', '-f', file);
     } finally {
       rmSync(folder, { recursive: true });

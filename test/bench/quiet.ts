@@ -69,7 +69,7 @@ function listTasks(deployment: Deployment, file: ClusterFile): readonly Task[] {
 }
 
 async function apply(deployment: Deployment, file: ClusterFile): Promise<void> {
-  const path = deployment.file(`${CLUSTER}.yaml`, dump(file));
+  const path = deployment.directFile(`${CLUSTER}.yaml`, dump(file));
   await deployment.mustPgswarm('apply', '-f', path, '--wait', '600');
 }
 

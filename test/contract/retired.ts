@@ -1,5 +1,7 @@
-/** Names that described a mechanism which no longer exists, so that they could never appear again. */
+/** The deliberate differences from the previous release. */
 const RETIRED = [
+  // These defaults changed for new clusters. `specsRead` shows that existing clusters keep theirs.
+  /^spec\.(network\.publishPorts|endpoint\.pooling|tls\.mode|backup\.retention) was .* by default/,
   // These fields were optional.
   /\.selfRenewal is gone/,
   /\bisSelfRenewalOver is gone/,

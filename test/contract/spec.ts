@@ -5,6 +5,10 @@ import { validateClusterFile } from '../../src/cli/documents';
 import { formatFindings } from '../../src/core/spec/findings';
 import { type Spec } from '../../src/core/spec/spec';
 import { recordFolder } from './recorded';
+import { readDocument } from '../../src/adapters/files/documents';
+import { listFormerDefaults } from '../../src/core/spec/former-defaults';
+import { EMPTY_VALIDATION_CONTEXT } from '../../src/core/spec/free-subnet';
+import { type PostgresCluster } from '../../src/core/spec/generated';
 
 /** The fields, keyed by a path such as `spec.servers[].port`. `*` matches any key. */
 export type Fields = Readonly<Record<string, Field>>;
@@ -39,13 +43,17 @@ const FILE = join(__dirname, '../../crds/postgrescluster.schema.json');
 export const fieldsOffered = (): Fields =>
   Object.fromEntries(below('', JSON.parse(readFileSync(FILE, 'utf8')) as Schema, true));
 
-/** The spec of each cluster file in a release's record, by file name. Throws if a file is rejected. */
+/** The spec that each recorded file gives to a cluster of that release. Throws if a file is rejected. */
 export function specsRead(version: string): Readonly<Record<string, Spec>> {
   const folder = recordFolder(version);
   const files = readdirSync(folder).filter((name) => name.endsWith('.yaml'));
   return Object.fromEntries(
     files.map((name) => {
-      const { spec, findings } = validateClusterFile(join(folder, name), []);
+      const path = join(folder, name);
+      const { metadata } = readDocument(path).document as PostgresCluster;
+      const formerDefaults = new Map([[metadata.name, listFormerDefaults({})]]);
+      const context = { ...EMPTY_VALIDATION_CONTEXT, formerDefaults };
+      const { spec, findings } = validateClusterFile(path, [], context);
       if (spec === null) throw new Error(`could not load ${name}: ${formatFindings(findings)}`);
       return [name, spec];
     }),

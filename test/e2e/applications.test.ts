@@ -31,7 +31,7 @@ describe('an application that moves to pgswarm', function () {
   tls: { mode: required }
   roles: [{ name: shop, attributes: [createdb] }]
 `;
-    await deployment.mustPgswarm('apply', '-f', deployment.file('a.yaml', text), ...options);
+    await deployment.mustPgswarm('apply', '-f', deployment.directFile('a.yaml', text), ...options);
   }
 
   const untilEndpointReason = async (expected: string): Promise<unknown> =>

@@ -90,7 +90,7 @@ describe('the archives of a pair', function () {
   before(async function () {
     this.timeout(900_000);
     deployment = await Deployment.open();
-    const file = deployment.file('vault.yaml', spec());
+    const file = deployment.directFile('vault.yaml', spec());
     await deployment.mustPgswarm('apply', '-f', file, '--wait=120');
   });
 

@@ -47,7 +47,7 @@ describe('a cascading standby', function () {
     await eventually(async () => expect(await standbysOf(upstream)).to.include('pg3'));
   };
   const apply = async (primary: string): Promise<void> => {
-    const file = deployment.file('cascade.yaml', spec(primary));
+    const file = deployment.directFile('cascade.yaml', spec(primary));
     await deployment.mustPgswarm('apply', '-f', file, '--wait=120');
   };
   const expectWritesContinue = async (): Promise<void> => writer.waitForWrites(20, 120_000);

@@ -158,9 +158,9 @@ export const DOCUMENTED_COMMANDS: Readonly<Record<string, readonly string[]>> = 
     'pgswarm apply -f examples/pair.yaml --wait',
     'pgswarm delete orders --volumes --yes',
     'pgswarm init orders > orders.yaml',
-    'pgswarm init orders --private > orders.yaml',
+    'pgswarm init orders --publish > orders.yaml',
     "pgswarm init orders --require-tls --off-site 's3://backups?region=eu-central-1'",
-    "pgswarm init orders --private --require-tls --off-site 's3://orders-backups?region=eu-central-1' > orders.yaml",
+    "pgswarm init orders --off-site 's3://orders-backups?region=eu-central-1' > orders.yaml",
   ],
 };
 /** The expected row count of `marks` after each restore. `Terminal` inserts two rows beforehand. */
@@ -171,7 +171,7 @@ export const ROWS_AFTER: Readonly<Record<string, string>> = {
   'pgswarm restore orders --accept': '0',
 };
 /** The spec fields that the manual page on connections assumes. */
-const APPLICATION = `  endpoint: {}
+const APPLICATION = `  endpoint: { port: 6432 }
   roles: [{ name: shop }]
   databases: [{ name: shop, owner: shop, extensions: [pgcrypto] }]
 `;

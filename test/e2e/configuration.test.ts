@@ -33,7 +33,7 @@ describe('settings of three servers', function () {
   let writer: Writer;
 
   const apply = async (parameters: string, update?: string, more?: string): Promise<void> => {
-    const file = deployment.file('settings.yaml', spec(parameters, update, more));
+    const file = deployment.directFile('settings.yaml', spec(parameters, update, more));
     await deployment.mustPgswarm('apply', '-f', file);
   };
   const show = async (name: string): Promise<string[]> =>

@@ -19,7 +19,7 @@ describe('the credentials of a cluster', function () {
   let uri: string;
 
   const apply = async (more: string): Promise<void> => {
-    const file = deployment.file('c.yaml', PAIR + more);
+    const file = deployment.directFile('c.yaml', PAIR + more);
     await deployment.mustPgswarm('apply', '-f', file, '--wait=120');
   };
 

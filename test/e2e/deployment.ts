@@ -2,6 +2,7 @@
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { networkInterfaces, tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { dump, load } from 'js-yaml';
 import { FILL_WAL_SEGMENT_SQL } from '../../src/adapters/postgres/sql';
 import { type LeaderRecord } from '../../src/core/failover/leadership';
 import { LEADER_RECORD_NAME } from '../../src/core/names';
@@ -10,6 +11,7 @@ import { type ClusterStatus } from '../../src/core/status';
 import { productImage } from '../lab/images';
 import { Lab, type UpOptions } from '../lab/lab';
 import { attempt, pause, run, waitFor, type Result } from '../lab/shell';
+import { withDirectAccess } from '../support/documents';
 import { LabObserver, type Container } from './lab-observer';
 
 export const ROOT = join(__dirname, '../..');
@@ -213,6 +215,11 @@ export class Deployment {
     const path = join(this.#folder, name);
     writeFileSync(path, text);
     return path;
+  }
+
+  /** Writes a cluster file with the settings of `withDirectAccess`. */
+  directFile(name: string, text: string): string {
+    return this.file(name, dump(withDirectAccess(load(text)), { noRefs: true }));
   }
 
   async status(cluster: string): Promise<ClusterStatus | null> {

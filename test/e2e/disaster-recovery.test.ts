@@ -39,7 +39,7 @@ describe('disaster recovery', function () {
   const psql = (sql: string): readonly string[] => ['psql', uri, '-qAtc', sql];
 
   const clusterFile = (primary: string, prefix: string): string =>
-    deployment.file(
+    deployment.directFile(
       'orders.yaml',
       `
 apiVersion: pgswarm.dev/v1

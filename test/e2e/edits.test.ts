@@ -19,7 +19,7 @@ describe('edits on a real Swarm', function () {
   const acknowledged: string[] = [];
 
   const fileOf = (primary: string, servers: string, ...more: readonly string[]): string =>
-    deployment.file('edited.yaml', formatClusterFile(CLUSTER, primary, servers, more));
+    deployment.directFile('edited.yaml', formatClusterFile(CLUSTER, primary, servers, more));
 
   /** Applies a file under load, compares the rows, and returns the number of changes of primary. */
   async function converge(file: string): Promise<number> {

@@ -24,7 +24,12 @@ describe('the endpoint of a pair', function () {
 
   const declare = async (primary: string, more = MORE): Promise<void> => {
     const text = PAIR.replace(/^( {2}primary: ).*$/m, `$1${primary}`) + more;
-    await deployment.mustPgswarm('apply', '-f', deployment.file('p.yaml', text), '--wait=120');
+    await deployment.mustPgswarm(
+      'apply',
+      '-f',
+      deployment.directFile('p.yaml', text),
+      '--wait=120',
+    );
   };
 
   before(async function () {

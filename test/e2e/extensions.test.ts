@@ -57,7 +57,7 @@ describe('extensions on a real Swarm', function () {
     await deployment.mustPgswarm(
       'apply',
       '-f',
-      deployment.file('p.yaml', clusterFile(timescale)),
+      deployment.directFile('p.yaml', clusterFile(timescale)),
       '--wait=300',
     );
 

@@ -42,7 +42,7 @@ describe('infrastructure faults', function () {
   });
 
   const apply = async (shape: Shape = {}): Promise<void> => {
-    await deployment.mustPgswarm('apply', '-f', deployment.file('faults.yaml', pair(shape)));
+    await deployment.mustPgswarm('apply', '-f', deployment.directFile('faults.yaml', pair(shape)));
   };
 
   const remove = async (): Promise<void> => {

@@ -1,18 +1,16 @@
 /** Imports a PostgreSQL service that is being written to, with the commands of the manual. */
 import { execFileSync } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { writeFileSync } from 'node:fs';
 import { expect } from 'chai';
 import { productImage } from '../lab/images';
 import { eventually } from '../support/eventually';
 import { PlainClient } from '../support/plain-client';
 import { queryOnce } from './clients-writing';
 import { Deployment } from './deployment';
-import { SHOP, startShopDatabase, stopShopDatabase } from './shop-database';
+import { SHOP, startShopDatabase, stopShopDatabase, writeImportFile } from './shop-database';
 
 const CLUSTER = 'shop';
 const { network: NETWORK, service: OLD_SERVICE, sourcePort: SOURCE_PORT } = SHOP;
-const FILE = join(__dirname, '../../examples/import.yaml');
 
 describe('an import on a real Swarm', function () {
   this.timeout(600_000);
@@ -56,7 +54,12 @@ describe('an import on a real Swarm', function () {
 
   it('explains an obstacle, and starts once it has been removed', async () => {
     await queryOnce(uri(SOURCE_PORT), 'create publication everything for all tables');
-    const refused = await deployment.pgswarm('apply', '-f', FILE, '--wait=300');
+    const refused = await deployment.pgswarm(
+      'apply',
+      '-f',
+      writeImportFile(deployment),
+      '--wait=300',
+    );
     expect(refused.stderr).to.include('has a publication FOR ALL TABLES');
     expect(await deployment.mustPgswarm('status', CLUSTER)).to.include('import: failed');
     await queryOnce(uri(SOURCE_PORT), 'drop publication everything');
@@ -77,9 +80,9 @@ describe('an import on a real Swarm', function () {
   });
 
   it('keeps following after a switchover, and loses no write in the cutover', async () => {
-    expect(await deployment.mustPgswarm('apply', '-f', FILE, '--wait=300')).to.include(
-      'shop follows its source',
-    );
+    expect(
+      await deployment.mustPgswarm('apply', '-f', writeImportFile(deployment), '--wait=300'),
+    ).to.include('shop follows its source');
     await deployment.mustPgswarm('promote', CLUSTER, 'pg2');
     await oldClient!.untilWritten(20);
     expect(oldClient!.errors).to.deep.equal([]);
@@ -157,10 +160,13 @@ describe('an import on a real Swarm', function () {
         'pgswarm-shop-pg2_rw',
       ]);
     const before = await containers();
-    const text = `${readFileSync(FILE, 'utf8')}  image: pgswarm:absent\n`;
-    await deployment.mustPgswarm('apply', '-f', deployment.file('absent.yaml', text));
+    await deployment.mustPgswarm(
+      'apply',
+      '-f',
+      writeImportFile(deployment, '  image: pgswarm:absent\n'),
+    );
     await untilReason('ImageUnavailable');
-    await deployment.mustPgswarm('apply', '-f', FILE, '--wait=120');
+    await deployment.mustPgswarm('apply', '-f', writeImportFile(deployment), '--wait=120');
     expect(await containers()).to.equal(before);
     expect(await deployment.docker(['service', 'ls'])).not.to.include('_image');
   });

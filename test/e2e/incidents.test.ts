@@ -50,7 +50,12 @@ describe('incidents on running nodes', function () {
   before(async () => {
     deployment = await Deployment.open();
     const file = formatClusterFile(CLUSTER, 'pg1', 'pg1@n1 pg2@n2', [ENDPOINT]);
-    await deployment.mustPgswarm('apply', '-f', deployment.file('incidents.yaml', file), '--wait');
+    await deployment.mustPgswarm(
+      'apply',
+      '-f',
+      deployment.directFile('incidents.yaml', file),
+      '--wait',
+    );
     await deployment.ready(CLUSTER, 'pg1');
     login = (await deployment.mustPgswarm('connect', CLUSTER, '--with-password')).replace(
       /@[^]*/,

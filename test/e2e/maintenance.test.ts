@@ -43,7 +43,7 @@ describe('maintenance of three servers', function () {
   let writer: Writer;
 
   const apply = async (shape: Shape = {}): Promise<void> => {
-    const file = deployment.file('upkeep.yaml', spec(shape));
+    const file = deployment.directFile('upkeep.yaml', spec(shape));
     await deployment.mustPgswarm('apply', '-f', file, '--wait=120');
   };
   const must = async (...args: readonly string[]): Promise<string> =>
@@ -130,7 +130,7 @@ describe('maintenance of three servers', function () {
 
   it('makes no changes while paused, even if the spec changes', async () => {
     await must('pause', CLUSTER);
-    const file = deployment.file('upkeep.yaml', spec({ primary: 'pg2' }));
+    const file = deployment.directFile('upkeep.yaml', spec({ primary: 'pg2' }));
     await must('apply', '-f', file);
     await deployment.until(
       CLUSTER,

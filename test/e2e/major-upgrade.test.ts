@@ -23,7 +23,7 @@ describe('a major upgrade on a real Swarm', function () {
     return await deployment.mustPgswarm(
       'apply',
       '-f',
-      deployment.file('p.yaml', text),
+      deployment.directFile('p.yaml', text),
       '--wait=300',
     );
   };
@@ -111,7 +111,7 @@ describe('a major upgrade on a real Swarm', function () {
   });
 
   it('stops no server for an image that has only the old version', async () => {
-    const file = deployment.file(
+    const file = deployment.directFile(
       'p.yaml',
       `${PAIR.replace('version: 17', 'version: 18')}  endpoint: { pooling: transaction }\n`,
     );

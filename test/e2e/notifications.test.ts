@@ -48,7 +48,7 @@ describe('notifications', function () {
 
   it('sends a test message and a heartbeat, and nothing while a cluster is created', async () => {
     expect(await deployment.mustPgswarm('test-notification')).to.match(/^json at .*: delivered$/m);
-    const file = deployment.file(
+    const file = deployment.directFile(
       'watched.yaml',
       formatClusterFile(CLUSTER, 'pg1', 'pg1@n1 pg2@n2'),
     );

@@ -21,7 +21,7 @@ describe('off-site copies on a real Swarm', function () {
   let bucket: Bucket;
 
   const file = (name: string, primary: string, bootstrap = ''): string =>
-    deployment.file(
+    deployment.directFile(
       `${name}.yaml`,
       `
 apiVersion: pgswarm.dev/v1

@@ -47,7 +47,12 @@ describe('an edit of synchronous_standby_names on a Swarm without an operator', 
   before(async () => {
     deployment = await Deployment.open();
     const file = formatClusterFile(CLUSTER, 'pg1', 'pg1@n1 pg2@n2', [REQUIRED]);
-    await deployment.mustPgswarm('apply', '-f', deployment.file('override.yaml', file), '--wait');
+    await deployment.mustPgswarm(
+      'apply',
+      '-f',
+      deployment.directFile('override.yaml', file),
+      '--wait',
+    );
     await deployment.ready(CLUSTER, 'pg1');
     await sql('pg1', 'create table numbers as select 1 as n');
   });

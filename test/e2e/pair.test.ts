@@ -35,7 +35,7 @@ describe('a pair on a real Swarm', function () {
 
   /** Applies the pair with this primary and waits until it is ready. */
   async function declare(primary: string, more = ''): Promise<void> {
-    const file = deployment.file('pair.yaml', pair(primary, more));
+    const file = deployment.directFile('pair.yaml', pair(primary, more));
     await deployment.mustPgswarm('apply', '-f', file, '--wait=120');
   }
 
@@ -127,14 +127,14 @@ describe('a pair on a real Swarm', function () {
 
     it('takes no step when the same file is applied again', async () => {
       const before = await steps();
-      const file = deployment.file('pair.yaml', pair('pg1'));
+      const file = deployment.directFile('pair.yaml', pair('pg1'));
       expect(await deployment.mustPgswarm('plan', '-f', file)).to.match(/nothing to do/i);
       expect(await deployment.mustPgswarm('apply', '-f', file, '--wait=30')).to.match(/unchanged/);
       expect(await steps()).to.deep.equal(before);
     });
 
     it('rejects an unknown primary without making changes', async () => {
-      const file = deployment.file('pair.yaml', pair('pg9'));
+      const file = deployment.directFile('pair.yaml', pair('pg9'));
       const { code, stderr } = await deployment.pgswarm('apply', '-f', file);
       expect(code).to.equal(1);
       expect(stderr)
@@ -151,7 +151,7 @@ describe('a pair on a real Swarm', function () {
       await declare('pg1', LITTLE);
       const release = await deployment.holdReplay(CLUSTER, 'pg2');
       await deployment.sql(CLUSTER, 'create table filler as select generate_series(1, 200000) n');
-      const file = deployment.file('pair.yaml', pair('pg2', LITTLE));
+      const file = deployment.directFile('pair.yaml', pair('pg2', LITTLE));
       await deployment.mustPgswarm('apply', '-f', file);
       const refused = await deployment.until(CLUSTER, 'a refusal', ({ conditions }) =>
         conditions.some(({ reason }) => reason === 'TargetLagging'),
@@ -165,7 +165,7 @@ describe('a pair on a real Swarm', function () {
     it('starts the old primary again when the target does not catch up in time', async () => {
       const release = await deployment.holdReplay(CLUSTER, 'pg1');
       await whileWriting(async () => {
-        const file = deployment.file('pair.yaml', pair('pg1', LITTLE));
+        const file = deployment.directFile('pair.yaml', pair('pg1', LITTLE));
         await deployment.mustPgswarm('apply', '-f', file);
         const status = await deployment.until(CLUSTER, 'an aborted switchover', ({ conditions }) =>
           conditions.some(({ reason }) => reason === 'SwitchoverGivenUp'),
@@ -193,7 +193,7 @@ describe('a pair on a real Swarm', function () {
       await declare(from, PATIENT);
       await whileWriting(async () => {
         const release = await slowPromotion(deployment, to);
-        const file = deployment.file('pair.yaml', pair(to, PATIENT));
+        const file = deployment.directFile('pair.yaml', pair(to, PATIENT));
         await deployment.mustPgswarm('apply', '-f', file);
         await deployment.untilPhase(CLUSTER, 'promoting');
         await deployment.killLeader();
@@ -210,7 +210,7 @@ describe('a pair on a real Swarm', function () {
       await whileWriting(async () => {
         const release = await deployment.holdReplay(CLUSTER, to);
         try {
-          const file = deployment.file('pair.yaml', pair(to, SHORT));
+          const file = deployment.directFile('pair.yaml', pair(to, SHORT));
           await deployment.mustPgswarm('apply', '-f', file);
           await deployment.untilPhase(CLUSTER, 'stopping');
           await deployment.killLeader();

@@ -23,7 +23,12 @@ describe('a transparent endpoint', function () {
     )}  endpoint: { pooling: ${pooling}, readOnlyPort: 6433 }
   replication: { synchronous: { number: 1 } }
 `;
-    await deployment.mustPgswarm('apply', '-f', deployment.file('p.yaml', text), '--wait=400');
+    await deployment.mustPgswarm(
+      'apply',
+      '-f',
+      deployment.directFile('p.yaml', text),
+      '--wait=400',
+    );
     await deployment.ready(CLUSTER, primary);
   }
 

@@ -37,7 +37,7 @@ describe('a cluster on shared storage', function () {
     return await deployment.inside(`pgswarm-${CLUSTER}-${server}`, psql);
   };
   const apply = async (primary: string): Promise<void> => {
-    const file = deployment.file('onedisk.yaml', spec(primary));
+    const file = deployment.directFile('onedisk.yaml', spec(primary));
     await deployment.mustPgswarm('apply', '-f', file, '--wait=180');
   };
   const primaryNow = async (): Promise<string> => (await deployment.status(CLUSTER))?.primary ?? '';

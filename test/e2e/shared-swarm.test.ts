@@ -95,7 +95,7 @@ describe('pgswarm on a Swarm that runs other services', function () {
       install manifests/pgswarm.sh /usr/local/bin/pgswarm
       docker run --rm --entrypoint openssl $PGSWARM_IMAGE rand -hex 32 | docker secret create pgswarm.root-key -
       ${DEPLOY}
-      pgswarm init shop --private > /etc/shop.yaml
+      pgswarm init shop > /etc/shop.yaml
       pgswarm apply -f /etc/shop.yaml --wait
       pgswarm psql shop -- -c 'create table visits (id serial)'
       pgswarm connect shop --secret shop-password --format password
@@ -190,7 +190,7 @@ describe('pgswarm on a Swarm that runs other services', function () {
   it('opens and closes its ports in rolling updates', async () => {
     for (const isPublic of [true, false]) {
       await shell(
-        `sed -i 's/publishPorts: [a-z]*/publishPorts: ${isPublic}/' /etc/shop.yaml; pgswarm apply -f /etc/shop.yaml --wait`,
+        `{ cat /etc/shop.yaml; echo '  network: { publishPorts: ${isPublic} }'; } | pgswarm apply -f - --wait`,
       );
       expect((await listeners()) !== '').to.equal(isPublic);
       expect((await shell('pgswarm doctor || true')).includes('ports 5432 and 6432')).to.equal(

@@ -1,8 +1,10 @@
 /** The PostgreSQL service that `examples/import.yaml` imports. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { productImage } from '../lab/images';
 import { eventually } from '../support/eventually';
 import { queryOnce } from './clients-writing';
-import { type Deployment } from './deployment';
+import { ROOT, type Deployment } from './deployment';
 
 export const SHOP = {
   ...{ network: 'shop_default', service: 'shop_db' },
@@ -44,3 +46,12 @@ export async function stopShopDatabase(deployment: Deployment): Promise<void> {
   if (services.includes(SHOP.service)) await deployment.docker(['service', 'rm', SHOP.service]);
   await eventually(async () => await deployment.docker(['network', 'rm', SHOP.network]));
 }
+
+/** `examples/import.yaml`, with ports for clients outside the Swarm. */
+export const writeImportFile = (deployment: Deployment, more = ''): string =>
+  deployment.directFile(
+    'import.yaml',
+    readFileSync(join(ROOT, 'examples/import.yaml'), 'utf8')
+      .replaceAll(/(hostname: n\d \})/g, '$1, port: 5462')
+      .replace('  endpoint:\n', `$&    port: ${SHOP.endpointPort}\n    pooling: none\n`) + more,
+  );

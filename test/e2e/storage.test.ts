@@ -41,7 +41,12 @@ describe('a server on a host path', function () {
     return stdout.trim();
   };
   const apply = (storage: string, ...args: string[]): Promise<string> =>
-    deployment.mustPgswarm('apply', '-f', deployment.file('pinned.yaml', spec(storage)), ...args);
+    deployment.mustPgswarm(
+      'apply',
+      '-f',
+      deployment.directFile('pinned.yaml', spec(storage)),
+      ...args,
+    );
   const untilShown = (text: string): Promise<unknown> =>
     deployment.until(CLUSTER, text, ({ conditions }) =>
       conditions.some(({ message }) => message.includes(text)),

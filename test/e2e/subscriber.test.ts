@@ -55,8 +55,8 @@ describe('a subscriber on a real Swarm', function () {
   before(async function () {
     this.timeout(900_000);
     deployment = await Deployment.open();
-    await deployment.mustPgswarm('apply', '-f', deployment.file('source.yaml', source()));
-    await deployment.mustPgswarm('apply', '-f', deployment.file('copy.yaml', copy()));
+    await deployment.mustPgswarm('apply', '-f', deployment.directFile('source.yaml', source()));
+    await deployment.mustPgswarm('apply', '-f', deployment.directFile('copy.yaml', copy()));
     await deployment.ready(SOURCE, 'pg1');
     await deployment.ready(COPY, 'pg1');
   });

@@ -46,7 +46,7 @@ ${more}`;
   roles: [{ name: copy, access: replication, passwordSecret: ${SECRET} }]
   publications: [{ name: sales, tables: [public.orders] }]
 `;
-    const file = deployment.file('shop.yaml', cluster(PUBLISHER, primary, PORT, more));
+    const file = deployment.directFile('shop.yaml', cluster(PUBLISHER, primary, PORT, more));
     await deployment.mustPgswarm('apply', '-f', file);
   };
   const applySubscriber = async (primary: string, isSubscribed = true): Promise<void> => {
@@ -66,7 +66,7 @@ ${more}`;
       PORT + 1,
       `  ${ASYNCHRONOUS}${isSubscribed ? more : ''}`,
     );
-    await deployment.mustPgswarm('apply', '-f', deployment.file('reports.yaml', text));
+    await deployment.mustPgswarm('apply', '-f', deployment.directFile('reports.yaml', text));
   };
   const follows = async (): Promise<ClusterStatus> =>
     await deployment.until(SUBSCRIBER, 'a subscription that follows', (status) => {

@@ -29,7 +29,12 @@ describe('other PostgreSQL versions on a real Swarm', function () {
       await deployment.lab.load(image);
       const more = `  image: ${image}\n  endpoint: { pooling: transaction, nodes: [n3] }\n`;
       const text = PAIR.replace('version: 17', `version: ${version}`) + more;
-      await deployment.mustPgswarm('apply', '-f', deployment.file('p.yaml', text), '--wait=300');
+      await deployment.mustPgswarm(
+        'apply',
+        '-f',
+        deployment.directFile('p.yaml', text),
+        '--wait=300',
+      );
       expect(await deployment.sql(CLUSTER, 'show server_version')).to.match(
         RegExp(`^${version}\\.`),
       );

@@ -47,8 +47,10 @@ export class Bank {
     const key = randomBytes(32).toString('base64');
     await deployment.secret(offSiteSecretName(name), `${BUCKET_KEYS}encryption-key = ${key}\n`);
     const store = `s3://${BUCKET}?endpoint=http://${deployment.addressForNodes()}:${storePort}`;
-    const text = await deployment.mustPgswarm('init', name, '--off-site', store);
-    const bank = new Bank(deployment, name, (load(text) as { readonly spec: BankSpec }).spec);
+    const text = await deployment.mustPgswarm('init', name, '--publish', '--off-site', store);
+    // The clients run outside the Swarm, and have no CA certificate.
+    const spec = { ...(load(text) as { readonly spec: BankSpec }).spec, tls: { mode: 'offered' } };
+    const bank = new Bank(deployment, name, spec);
     await deployment.mustPgswarm('apply', '-f', bank.writeFile(), '--wait');
     await deployment.sql(name, CREATE_LEDGER);
     return bank;

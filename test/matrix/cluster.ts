@@ -80,7 +80,7 @@ export class MatrixCluster {
     await MatrixCluster.remove(deployment);
     if (shape.smallVolumeMb !== undefined) await limitVolumes(deployment, shape.smallVolumeMb);
     if (shape.hasLoopDisks === true) await addDisks(deployment, shape);
-    const file = deployment.file(`${CLUSTER}.yaml`, specOf(shape));
+    const file = deployment.directFile(`${CLUSTER}.yaml`, specOf(shape));
     await deployment.mustPgswarm('apply', '-f', file);
     // Do not wait for Ready, because small volumes always cause a disk space warning.
     await deployment.until(

@@ -1,4 +1,5 @@
 /** Builders for cluster files, so that each test specifies only the relevant fields. */
+import { listFormerDefaults, withFormerDefaults } from '../../src/core/spec/former-defaults';
 import { type PostgresCluster, type Server } from '../../src/core/spec/generated';
 
 type SpecPart = PostgresCluster['spec'];
@@ -26,3 +27,11 @@ export const document = (changes: Partial<SpecPart> = {}, name = 'orders'): Post
 /** Builds a valid two-server cluster file with the given overrides in `spec.postgres`. */
 export const withPostgres = (changes: Partial<SpecPart['postgres']>): PostgresCluster =>
   document({ postgres: { version: 17, ...changes } });
+
+/**
+ * For tests that connect to the servers from outside the Swarm, and decide when backups are taken.
+ * Unless the file says otherwise, the cluster publishes all ports without requiring TLS, and has no
+ * endpoint, schedule or retention policy.
+ */
+export const withDirectAccess = (file: unknown): PostgresCluster =>
+  withFormerDefaults(file as PostgresCluster, listFormerDefaults({}));

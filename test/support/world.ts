@@ -55,6 +55,7 @@ export function empty(changes: Partial<Spec> = {}): ClusterSnapshot {
       generation: 1,
       spec: spec(changes),
       document: {},
+      formerDefaults: [],
       source: { kind: 'apply', by: 'test' },
       appliedAt: '2026-01-01T00:00:00.000Z',
       appliedDigests: [],

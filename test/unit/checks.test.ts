@@ -36,7 +36,7 @@ const parameters = (
 
 const hba = (line: string, ...findings: readonly string[]): Row => ({
   name: `hba line ${JSON.stringify(line)}`,
-  document: withPostgres({ hba: [line] }),
+  document: document({ postgres: { version: 17, hba: [line] }, endpoint: false }),
   findings: findings.map((message) => `spec.postgres.hba[0]: ${message}`),
 });
 
@@ -167,6 +167,7 @@ const SERVERS: readonly Row[] = [
   {
     name: 'the same port and labels in a different order',
     document: document({
+      network: { publishPorts: true },
       servers: [
         labelled('pg1', { rack: 'b', disk: 'fast' }),
         labelled('pg2', { disk: 'fast', rack: 'b' }),
@@ -184,6 +185,7 @@ const SERVERS: readonly Row[] = [
   {
     name: 'the same node ID and port',
     document: document({
+      network: { publishPorts: true },
       servers: [
         { name: 'pg1', node: { id: '24ifsmvkjbyhk0a7xjf2q3v5d' } },
         { name: 'pg2', node: { id: '24ifsmvkjbyhk0a7xjf2q3v5d' } },
@@ -218,14 +220,14 @@ const SERVERS: readonly Row[] = [
   {
     name: 'names that just fit',
     document: document(
-      { servers: [server('pg1', 'n1'), server('b'.repeat(24), 'n2')] },
+      { servers: [server('pg1', 'n1'), server('b'.repeat(24), 'n2')], endpoint: false },
       'a'.repeat(30),
     ),
     findings: [],
   },
   {
     name: "another cluster's port",
-    document: document({ network: { subnet: '10.0.201.0/24' } }),
+    document: document({ network: { subnet: '10.0.201.0/24', publishPorts: true } }),
     others: [ledger],
     findings: [
       'spec.servers[0].port: port 5432 on this node is already used by server pg1 in cluster ledger',

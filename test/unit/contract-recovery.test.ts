@@ -121,9 +121,11 @@ for (const version of versionsSince('0.3.0')) {
         readFileSync(join(recordFolder(version), 'every-field.yaml'), 'utf8'),
       ) as { readonly spec: Readonly<Record<string, unknown>> };
       const { bootstrap: _, ...spec } = original.spec;
+      // The file names the default of its time.
+      const network = { publishPorts: true, ...(spec['network'] as object) };
       const files = clusters.map((each) => [each.name, buildRecoveryClusterFile(each, 'volumes')]);
       expect(Object.fromEntries(files)).to.deep.equal({
-        orders: { ...original, spec: { ...spec, primary: 'pg2' } },
+        orders: { ...original, spec: { ...spec, network, primary: 'pg2' } },
         deleted: null,
       });
     });

@@ -11,7 +11,7 @@ const { version } = PREVIOUS_RELEASE;
 
 describe(`the configuration of ${version}`, () => {
   it('is still valid in a cluster file', () => {
-    expect(fieldsRefused(recorded('spec'), fieldsOffered())).to.deep.equal([]);
+    expect(withoutRetired(fieldsRefused(recorded('spec'), fieldsOffered()))).to.deep.equal([]);
   });
 
   it('keeps the meaning of each field', () => {

@@ -14,7 +14,7 @@ describe('defaults', () => {
         database: 'app',
         owner: 'app',
       },
-      network: { subnet: '10.0.200.0/24' },
+      network: { subnet: '10.0.200.0/24', publishPorts: false },
       primary: 'pg1',
       servers: [
         { name: 'pg1', node: { hostname: 'n1' }, port: 5432 },
@@ -33,7 +33,21 @@ describe('defaults', () => {
       },
       update: { primary: 'automatic' },
       archive: { compression: 'zstd', timeoutMs: 300_000 },
-      backup: { retention: { keep: null, maxAgeMs: null }, schedules: [] },
+      endpoint: { port: 6432, readOnlyPort: null, pooling: 'none', clientsMax: 1000 },
+      backup: {
+        retention: { keep: 2, maxAgeMs: 7 * 24 * 3_600_000 },
+        schedules: [
+          {
+            name: 'nightly',
+            schedule: '0 2 * * *',
+            timeZone: 'UTC',
+            method: 'base',
+            incremental: false,
+            server: null,
+            suspend: false,
+          },
+        ],
+      },
     });
   });
 

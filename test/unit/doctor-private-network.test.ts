@@ -12,7 +12,7 @@ describe("the doctor's check of a private network", () => {
     applySpecDefaults(document(changes), '10.0.200.0/24');
 
   it('applies only if an endpoint enforces restrictive rules', () => {
-    const specs = [{ postgres, endpoint }, { postgres }, { endpoint }].map(specOf);
+    const specs = [{ postgres, endpoint }, { postgres, endpoint: false }, { endpoint }].map(specOf);
     expect(specs.map(hasBypassableRules)).to.deep.equal([true, false, false]);
   });
 

@@ -8,25 +8,27 @@ import { type PostgresCluster } from '../../src/core/spec/generated';
 import { checkSpec } from '../../src/core/spec/checks';
 import { type Spec } from '../../src/core/spec/spec';
 import { running } from '../support/world';
+import { withDirectAccess } from '../support/documents';
 
 const documentWith = (
   spec: Partial<PostgresCluster['spec']>,
   postgres: Partial<PostgresCluster['spec']['postgres']> = {},
-): PostgresCluster => ({
-  apiVersion: 'pgswarm.dev/v1',
-  kind: 'PostgresCluster',
-  metadata: { name: 'orders' },
-  spec: {
-    postgres: { version: 17, ...postgres },
-    primary: 'pg1',
-    servers: [
-      { name: 'pg1', node: { hostname: 'n1' } },
-      { name: 'pg2', node: { hostname: 'n2' } },
-    ],
-    endpoint: {},
-    ...spec,
-  },
-});
+): PostgresCluster =>
+  withDirectAccess({
+    apiVersion: 'pgswarm.dev/v1',
+    kind: 'PostgresCluster',
+    metadata: { name: 'orders' },
+    spec: {
+      postgres: { version: 17, ...postgres },
+      primary: 'pg1',
+      servers: [
+        { name: 'pg1', node: { hostname: 'n1' } },
+        { name: 'pg2', node: { hostname: 'n2' } },
+      ],
+      endpoint: {},
+      ...spec,
+    },
+  });
 const settingsOf = (spec: Spec): ReturnType<typeof buildEndpointSettings> =>
   buildEndpointSettings(spec, spec.endpoint!);
 

@@ -11,6 +11,8 @@ import {
   type NewClusterPlan,
   type SwarmInventory,
 } from '../../src/core/init/plan';
+import { applySpecDefaults } from '../../src/core/spec/defaults';
+import { type PostgresCluster } from '../../src/core/spec/generated';
 import { portsOf, recordingOutput, running, world } from '../support/cli-ports';
 import { node, spec } from '../support/swarm-objects';
 
@@ -42,7 +44,6 @@ function plan(changes: Partial<SwarmInventory> = {}, name = 'payments'): NewClus
   expect([...parsed.findings, ...validated.findings]).to.deep.equal([]);
   expect(validated.spec?.cluster).to.equal(name);
   expect(validated.spec?.servers.map((server) => server.node)).to.deep.equal(result.nodes);
-  expect(validated.spec?.replication.synchronous !== null).to.equal(result.isSynchronous);
   return result;
 }
 
@@ -50,13 +51,22 @@ const chosenNodes = (...nodes: NodeDiagnostics[]): readonly string[] =>
   plan({ nodes }).nodes.map((each) => ('id' in each ? each.id : each.hostname));
 
 describe('pgswarm init', () => {
-  it('generates the production example, apart from its subnet, for three nodes', () => {
+  it('generates the production example for three nodes', () => {
     const example = readFileSync(join(__dirname, '../../examples/production.yaml'), 'utf8');
-    const result = plan({ publishedPorts: [5432, 5433, 6432, 6433] });
+    const result = plan();
     expect(renderClusterFile(result, '../crds/postgrescluster.schema.json')).to.equal(
-      example.split('\n  network:')[0],
+      example.split('\n\n# To generate')[0],
     );
     expect(result.warnings).to.deep.equal([]);
+  });
+
+  it('writes the values that a file with only the required fields gets', () => {
+    const text = renderClusterFile({ ...plan(), memoryLimitMb: null }, 'schema.json');
+    const { spec: declared, ...head } = parseDocument(text, 'init').document as PostgresCluster;
+    const { postgres, primary, servers } = declared;
+    expect(applySpecDefaults({ ...head, spec: declared })).to.deep.equal(
+      applySpecDefaults({ ...head, spec: { postgres, primary, servers } }),
+    );
   });
 
   describe('nodes', () => {
@@ -67,15 +77,13 @@ describe('pgswarm init', () => {
         nodes: [{ hostname: 'n1' }],
         serverPort: 5432,
         endpointPort: 6432,
-        isSynchronous: false,
         memoryLimitMb: 4096,
         warnings: ['Only one node is usable, so the cluster has no standby to fail over to.'],
       });
     });
 
-    it('plans asynchronous replication for two nodes', () => {
+    it('warns about the limits of two nodes', () => {
       expect(plan({ nodes: [host(1), host(2)] })).to.deep.include({
-        isSynchronous: false,
         warnings: [
           'Only two nodes are usable, so commits have only one copy while either server is unavailable.',
           'The Swarm loses quorum if either of its two managers fails. If n1 fails, writes stop because no standby can be promoted to replace pg1. Add a third manager, which can be a small witness node that does not run PostgreSQL.',
@@ -249,7 +257,7 @@ describe('pgswarm init', () => {
     }
 
     it('prints the file to standard output and warnings to standard error', async () => {
-      const { code, stdout, stderr } = await init('payments');
+      const { code, stdout, stderr } = await init('payments', {}, '--publish');
       expect(stderr).to.equal(
         'warning: Only one node is usable, so the cluster has no standby to fail over to.',
       );
@@ -258,6 +266,7 @@ describe('pgswarm init', () => {
         'postgres.version': 16,
         'servers[0].port': 5435,
         'endpoint.port': 6433,
+        'tls.mode': 'required',
         'resources.limits.memoryBytes': 2 * GB,
       });
       const schemaUrl = new URL(/\$schema=(.*)/.exec(stdout)![1]!);

@@ -101,7 +101,12 @@ describe('the recovery file', function () {
     const [exported, stored] = [path, FIXTURE].map((each) =>
       decryptRecoveryFile(parseRecoveryFile(readFileSync(each, 'utf8')), PASSPHRASE),
     );
-    expect(exported).to.deep.equal(stored);
+    const clusters = stored!.clusters.map((cluster) =>
+      cluster.document === null
+        ? cluster
+        : { ...cluster, identity: { ...cluster.identity, formerDefaults: [] } },
+    );
+    expect(exported).to.deep.equal({ ...stored, clusters });
     expect(statSync(path).mode & 0o777).to.equal(0o600);
     const state = await store.read<ClusterState>('pgswarm.orders.state');
     expect(state?.value.recoveryFile?.contents.secrets).to.equal('certificate,keys');

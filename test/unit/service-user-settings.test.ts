@@ -12,6 +12,7 @@ import { mergeUserSettings, withLogRotation } from '../../src/core/swarm/user-se
 import { type Spec } from '../../src/core/spec/spec';
 import { type DesiredServiceSpec } from '../../src/core/steps';
 import { serviceSpec } from '../support/swarm-objects';
+import { listFormerDefaults } from '../../src/core/spec/former-defaults';
 
 interface Released {
   readonly document: unknown;
@@ -42,7 +43,9 @@ describe('a cluster created by an earlier version', () => {
 
     it(`has the same spec when its file is applied again: ${file}`, () => {
       const others = [{ ...stored, subnet: stored.network.subnet }];
-      expect(validateDocument(document, others).spec).to.deep.equal(stored);
+      const formerDefaults = new Map([[stored.cluster, listFormerDefaults({ spec: stored })]]);
+      const context = { nodes: [], networks: [], formerDefaults };
+      expect(validateDocument(document, others, context).spec).to.deep.equal(stored);
     });
   }
 });

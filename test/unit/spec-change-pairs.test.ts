@@ -4,9 +4,8 @@ import { expect } from 'chai';
 import { validateDocument } from '../../src/adapters/files/documents';
 import { listSpecChanges, type SpecChange } from '../../src/cli/text/spec-changes';
 import { applySpecDefaults } from '../../src/core/spec/defaults';
-import { type PostgresCluster } from '../../src/core/spec/generated';
 import { type Spec } from '../../src/core/spec/spec';
-import { document } from '../support/documents';
+import { document, withDirectAccess } from '../support/documents';
 import { planPathOf } from '../support/plan-paths';
 import { editOf, specFields } from '../support/spec-edits';
 
@@ -44,7 +43,8 @@ function graft(target: unknown, source: unknown, [key, ...rest]: readonly string
 }
 
 const sectionOf = ({ keys }: Pick<Edit, 'keys'>): readonly string[] => keys.slice(0, 2);
-const specOf = (file: unknown): Spec => applySpecDefaults(file as PostgresCluster);
+/** The defaults that depend on other sections are fixed, so that the edits cannot cancel out. */
+const specOf = (file: unknown): Spec => applySpecDefaults(withDirectAccess(file));
 const pathsOf = (changes: readonly SpecChange[]): string =>
   changes.map(({ path }) => path).join('\n');
 

@@ -7,6 +7,7 @@ import { Ajv, type ErrorObject, type ValidateFunction } from 'ajv';
 import { checkSpec } from '../../core/spec/checks';
 import { type ExistingCluster } from '../../core/spec/existing-clusters';
 import { type ClusterFileDraft } from '../../core/spec/draft';
+import { withFormerDefaults } from '../../core/spec/former-defaults';
 import { applySpecDefaults } from '../../core/spec/defaults';
 import {
   EMPTY_VALIDATION_CONTEXT,
@@ -157,11 +158,12 @@ export function validateDocument(
   const errors = validator(document) ? [] : (validator.errors ?? []);
   if (errors.length > ERRORS_MAX) return tooManyErrorsResult(document, errors);
   const faults = schemaErrorsToFindings(errors);
-  const validPart = clearInvalidValues(document, faults) as ClusterFileDraft<PostgresCluster>;
+  const cleared = clearInvalidValues(document, faults) as ClusterFileDraft<PostgresCluster>;
+  const former = context.formerDefaults?.get(cleared.metadata?.name ?? '') ?? [];
+  const validPart = withFormerDefaults(cleared as PostgresCluster, former);
   const known = [...faults.map(({ finding }) => finding), ...checkSpec(validPart, others, context)];
   const findings = sortFindings([...known, ...checkWithPostgres(validPart, known)]);
-  // The cast is safe because a document without errors has passed schema validation.
-  const spec = hasErrors(findings) ? null : buildSpec(document as PostgresCluster, others, context);
+  const spec = hasErrors(findings) ? null : buildSpec(validPart, others, context);
   return { spec, document, findings };
 }
 

@@ -9,7 +9,9 @@ import {
 } from '../../core/names';
 import { loginName } from '../../core/postgres/logins';
 import { hasDelayedReplay } from '../../core/replication/delayed';
-import { endpointNodes, type ClusterView } from '../../core/situation';
+import { listEndpointAddresses } from '../../core/endpoint/addresses';
+import { type ClusterView } from '../../core/situation';
+import { type PostgresCluster } from '../../core/spec/generated';
 import { type Spec } from '../../core/spec/spec';
 import { type ServerStatus, type ClusterStatus } from '../../core/status';
 import { loadCluster } from '../cluster';
@@ -18,7 +20,7 @@ import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts, type Credentials } from '../ports';
 import { CONNECTION_FORMATS, type ConnectionFormat } from '../text/connection-formats';
 import { type ConnectionUriParts, type SessionAccessMode } from '../text/uri';
-import { isPrivateCluster } from '../../core/spec/private-cluster';
+import { publishesServerPorts } from '../../core/spec/published-ports';
 
 export interface ConnectOptions {
   readonly role: SessionAccessMode;
@@ -64,29 +66,42 @@ export async function run(
   if (options.secret !== undefined) {
     return await storeInSecret(ports, view.spec, { name: options.secret, format, ...parts });
   }
-  if (isPrivateCluster(view.spec)) {
+  const endpoints = options.direct === true ? [] : listEndpointAddresses(view, role);
+  const [endpoint, ...others] = endpoints;
+  if (endpoint === undefined && !publishesServerPorts(view.spec)) {
     const { network, ...route } = findOverlayRoute(view.spec, status, options);
     ports.output.print(CONNECTION_FORMATS[format]({ ...parts, ...route }));
-    ports.output.note(`${cluster} publishes no port. Clients must join the network ${network}.`);
+    ports.output.note(
+      `This address works only in containers on the Docker network ${network}. For a session from here, run: pgswarm psql ${cluster}\nFor clients outside the Swarm, set ${suggestPublishing(view, options)} in the cluster file.`,
+    );
     return EXIT_SUCCESS;
   }
-  const endpoints =
-    options.direct === true ? [] : listEndpointAddresses(view, status, options.role);
-  const hosts = orderServers(view.spec, status, role).flatMap(({ address }) => address ?? []);
+  const hosts =
+    endpoint === undefined
+      ? orderServers(view.spec, status, role).flatMap(({ address }) => address ?? [])
+      : [endpoint];
   if (hosts.length === 0) {
     const sentence = `Could not determine an address for ${cluster}: none of its nodes was found in the Swarm. See: pgswarm why ${cluster}`;
     throw createCommandError('NoAddress', sentence);
   }
-  const [endpoint, ...others] = endpoints;
-  ports.output.print(
-    endpoint === undefined
-      ? CONNECTION_FORMATS[format]({ ...parts, hosts, isOneAddress: false })
-      : CONNECTION_FORMATS[format]({ ...parts, hosts: [endpoint], isOneAddress: true }),
-  );
+  const isOneAddress = endpoint !== undefined;
+  ports.output.print(CONNECTION_FORMATS[format]({ ...parts, hosts, isOneAddress }));
   if (others.length > 0) {
     ports.output.note(`The endpoint is also available at: ${others.join(', ')}`);
   }
   return EXIT_SUCCESS;
+}
+
+function suggestPublishing({ spec, situation }: ClusterView, options: ConnectOptions): string {
+  const file = situation.record.document as Partial<PostgresCluster>;
+  const isDisabled = file.spec?.network?.publishPorts === false;
+  if (isDisabled || options.direct === true || spec.endpoint === undefined) {
+    return 'network.publishPorts to true';
+  }
+  const { port } = spec.endpoint;
+  return options.role === 'rw'
+    ? `endpoint.port to ${port}`
+    : `endpoint.readOnlyPort to ${port + 1}`;
 }
 
 function findOverlayRoute(
@@ -177,28 +192,6 @@ async function storeInSecret(
     ].join('\n'),
   );
   return EXIT_SUCCESS;
-}
-
-/**
- * Returns one endpoint address per node, in the order of `endpoint.nodes` or, if that is unset, of
- * the server list. Returns an empty list if the spec has no endpoint port for the requested access
- * mode (read-write or read-only).
- */
-function listEndpointAddresses(
-  { spec: { endpoint, servers }, swarm }: ClusterView,
-  status: ClusterStatus,
-  role: SessionAccessMode,
-): readonly string[] {
-  const port = role === 'rw' ? endpoint?.port : endpoint?.readOnlyPort;
-  if (port == null) return [];
-  if (endpoint?.nodes !== undefined) {
-    return endpointNodes(endpoint.nodes, swarm).map(({ address }) => `${address}:${port}`);
-  }
-  const addresses = servers.flatMap(({ name }) => {
-    const address = status.servers.find((each) => each.name === name)?.address ?? null;
-    return address === null ? [] : [`${address.slice(0, address.lastIndexOf(':'))}:${port}`];
-  });
-  return [...new Set(addresses)];
 }
 
 /**

@@ -6,6 +6,7 @@ import { SEVERITIES, type DoctorFinding, type Severity } from '../../core/doctor
 import { checkPrivateNetwork, hasBypassableRules } from '../../core/doctor/private-network';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { networkName } from '../../core/names';
+import { listCurrentDefaultLines } from '../../core/spec/former-defaults';
 import { listClusterNames, readSpec, readState } from '../cluster';
 import { EXIT_SUCCESS, EXIT_FAILURE, type ExitCode } from '../exit';
 import {
@@ -68,7 +69,12 @@ async function readClusterSpecs({
     const names = await listClusterNames(store);
     const clusters = names.map(async (name) => {
       const [record, state] = await Promise.all([readSpec(store, name), readState(store, name)]);
-      return { ...record.value.spec, ...(state === null ? {} : { state: state.value }) };
+      const currentDefaultLines = listCurrentDefaultLines(record.value);
+      return {
+        ...record.value.spec,
+        currentDefaultLines,
+        ...(state === null ? {} : { state: state.value }),
+      };
     });
     return { value: await Promise.all(clusters) };
   } catch (error) {

@@ -27,13 +27,13 @@ const SCHEMA_PATH = join(__dirname, '../../../crds/postgrescluster.schema.json')
 export interface InitOptions {
   readonly offSite?: string;
   readonly requireTls?: boolean;
-  readonly private?: boolean;
+  readonly publish?: boolean;
 }
 
 export async function run(
   ports: CliPorts,
   cluster: string,
-  { offSite, requireTls = false, private: isPrivate = false }: InitOptions,
+  { offSite, requireTls = false, publish: publishes = false }: InitOptions,
 ): Promise<ExitCode> {
   const { output } = ports;
   assertValidClusterName(cluster);
@@ -41,7 +41,7 @@ export async function run(
   const inventory = await collectInventory(ports);
   const plan = planNewCluster(cluster, inventory);
   const schema = pathToFileURL(SCHEMA_PATH).href;
-  const text = renderClusterFile(plan, schema, { ...store, requiresTls: requireTls, isPrivate });
+  const text = renderClusterFile(plan, schema, { ...store, requiresTls: requireTls, publishes });
   if (offSite !== undefined) assertValidStore(text);
   output.print(text);
   for (const warning of plan.warnings) {

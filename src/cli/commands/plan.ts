@@ -11,6 +11,7 @@ import {
   computeReliabilityEstimates,
   type ReliabilityEstimates,
 } from '../../core/spec/expectations';
+import { listCurrentDefaultLines } from '../../core/spec/former-defaults';
 import { simulateParameterChange } from '../../core/spec/parameter-changes';
 import { loadClusterWithSpec, type LoadedCluster } from '../cluster';
 import { EXIT_SUCCESS, EXIT_FAILURE, createCommandError, type ExitCode } from '../exit';
@@ -65,6 +66,7 @@ export async function run(ports: CliPorts, options: PlanOptions): Promise<ExitCo
     output.print(`\n${formatReliabilityEstimates(planned.expected, output.paint)}`);
     const pending = describeFormerDefault(planned.known.view);
     if (pending !== null) output.print(`\n${wrapText(pending, 0)}`);
+    printCurrentDefaults(output, planned.proposal);
   }
   for (const { known } of plans) {
     if (known.operatorError !== null) {
@@ -99,6 +101,13 @@ async function planFile(ports: CliPorts, file: string): Promise<FilePlan | null>
     proposal.present === null ? [] : forecastDeletions(proposal.present, known.view);
   const consequences = [...proposal.consequences, ...deletions];
   return { proposal: { ...proposal, consequences }, known, plan, expected };
+}
+
+function printCurrentDefaults({ print }: CliOutput, { record }: SpecProposal): void {
+  const lines = listCurrentDefaultLines(record);
+  if (lines.length === 0) return;
+  const text = `${record.spec.cluster} keeps the defaults from before version 0.6.0. To adopt the current defaults, add these settings to spec, and check the plan again:`;
+  print(['', wrapText(text, 0), ...lines.map((line) => `  ${line}`)].join('\n'));
 }
 
 const deletionInProgressError = (cluster: string): Error =>

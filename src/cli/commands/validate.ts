@@ -4,7 +4,7 @@ import { hasErrors } from '../../core/spec/findings';
 import { type ExistingCluster } from '../../core/spec/existing-clusters';
 import { EMPTY_VALIDATION_CONTEXT, type ValidationContext } from '../../core/spec/free-subnet';
 import { NO_CLUSTER_LABEL_VALUE } from '../../core/names';
-import { listExistingClusters } from '../../operator/accept-spec';
+import { listExistingClusters, readFormerDefaults } from '../../operator/accept-spec';
 import { validateClusterFile, printFindings, type FileValidationResult } from '../documents';
 import { EXIT_SUCCESS, EXIT_FAILURE, type ExitCode } from '../exit';
 import { serializeOutput, type OutputFormat } from '../text/output';
@@ -46,9 +46,10 @@ async function loadValidationContext(ports: CliPorts): Promise<ValidationInputs>
     const queries = [
       listExistingClusters(access.store),
       access.observe(NO_CLUSTER_LABEL_VALUE),
+      readFormerDefaults(access.store),
     ] as const;
-    const [others, context] = await Promise.all(queries);
-    return { others, context, nodes: context.nodes };
+    const [others, swarm, formerDefaults] = await Promise.all(queries);
+    return { others, context: { ...swarm, formerDefaults }, nodes: swarm.nodes };
   } catch (error) {
     if (!(error instanceof OperatingError) || error.code !== 'DockerUnreachable') {
       ports.output.note(

@@ -19,6 +19,7 @@ import {
   type SavedCluster,
 } from '../../core/recovery/contents';
 import { clusterIdentity, identityRecordName } from '../../core/recovery/identity';
+import { listFormerDefaults } from '../../core/spec/former-defaults';
 import { type PostgresCluster } from '../../core/spec/generated';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState, type ClusterIdentity } from '../../core/state';
@@ -132,7 +133,11 @@ async function collectCluster(
   const document = record.value.document as PostgresCluster;
   return {
     name,
-    identity: { recovery: { formerBootstrap: spec.bootstrap ?? null }, ...identity },
+    identity: {
+      recovery: { formerBootstrap: spec.bootstrap ?? null },
+      ...identity,
+      formerDefaults: listFormerDefaults(record.value),
+    },
     primary,
     document: state === null ? document : withRecordedStorage(document, state),
     requiredSecrets: listRequiredSecrets(spec),

@@ -16,10 +16,11 @@ export const COMMAND_DESCRIPTIONS = {
   },
   init: {
     description:
-      'Inspects the Swarm and prints a cluster file for production use, with up to three nodes, free ports, an endpoint, nightly backups, a weekly restore drill and memory settings. With three nodes, replication is synchronous. Makes no changes.',
+      'Inspects the Swarm and prints a cluster file with servers on up to three nodes, memory settings, and the defaults for the endpoint and the backups. Makes no changes.',
     summary: 'generate a cluster file for this Swarm',
     examples: [
       'pgswarm init orders > orders.yaml',
+      'pgswarm init orders --publish > orders.yaml',
       "pgswarm init orders --require-tls --off-site 's3://backups?region=eu-central-1'",
     ],
   },

@@ -110,6 +110,9 @@ const formatMemory = (bytes = 0): string | null => (bytes === 0 ? null : formatS
 /** The fields whose text does not follow from the schema. `*` stands for a list item. */
 const FORMATTERS: Readonly<Record<string, Formatter>> = {
   'spec.image': (image: string | null) => image ?? "the operator's image",
+  'spec.network.publishPorts': (ports?: false | string) =>
+    typeof ports === 'string' ? `only for the ${ports}` : String(ports ?? true),
+  'spec.tls.mode': (mode?: string) => mode ?? 'offered',
   'spec.postgres.hba': (lines: readonly string[]) => lines.join(' | '),
   'spec.servers.*.node': (node?: NodeSelector) => (node === undefined ? null : selectorText(node)),
   'spec.endpoint.nodes': (nodes?: readonly NodeSelector[]) =>

@@ -9,6 +9,7 @@ import {
 } from './engine';
 import { type DiagnosticData, type DiagnosticResults } from './diagnostics';
 import { joinWithAnd, SEVERITIES, type DoctorFinding } from './finding';
+import { checkFormerDefaults } from './former-defaults';
 import { checkNetworkMtu } from './mtu';
 import {
   checkManagerAvailability,
@@ -95,6 +96,7 @@ const CHECKS: readonly DoctorCheck[] = [
     checkOperatorDeployment,
   ),
   defineCheck('published ports', ['services', 'clusters'], checkPublishedPorts),
+  defineCheck('default settings', ['clusters'], checkFormerDefaults),
   defineCheck('stack networks', ['networks', 'clusters'], checkStackNetworks),
   defineCheck('cluster records', ['services', 'clusters'], checkMissingRecords),
   defineCheck('server startup', ['nodes', 'services', 'tasks'], checkServerStartup),

@@ -24,7 +24,11 @@ export interface DiagnosticData {
   readonly services: readonly ServiceDiagnostics[];
   readonly tasks: readonly TaskDiagnostics[];
   /** The specs of all applied clusters, each with its state record if one exists. */
-  readonly clusters: readonly (Spec & { readonly state?: ClusterState })[];
+  readonly clusters: readonly (Spec & {
+    readonly state?: ClusterState;
+    /** The lines that would replace the defaults from before version 0.6.0. */
+    readonly currentDefaultLines?: readonly string[];
+  })[];
   /** All running containers on the connected node, including those not managed by Swarm. */
   readonly containers: readonly ContainerDiagnostics[];
   readonly operator: OperatorDiagnostics;

@@ -11,7 +11,7 @@ import {
   type TaskDiagnostics,
 } from './diagnostics';
 import { type DoctorFinding } from './finding';
-import { isPrivateCluster } from '../spec/private-cluster';
+import { publishesServerPorts } from '../spec/published-ports';
 
 interface PortCheckInputs {
   readonly engine: EngineDiagnostics;
@@ -69,25 +69,23 @@ export function checkPortConflicts(inputs: PortCheckInputs): DoctorFinding[] {
   const { nodes, clusters } = inputs;
   const holders = listPortOwners(inputs);
   if (clusters.length === 0) return checkDefaultPort(holders);
-  return clusters
-    .filter((spec) => !isPrivateCluster(spec))
-    .flatMap(({ cluster, servers }) =>
-      servers.flatMap(({ name, port, node: selector }): DoctorFinding[] => {
-        const found = resolveNode(selector, nodes);
-        const node = 'problem' in found ? undefined : nodes.find(({ id }) => id === found.nodeId);
-        if (node === undefined) return [];
-        return holders
-          .filter((holder) => holder.service !== serviceName(cluster, name))
-          .filter((holder) => holder.port === port && holder.nodeIds?.includes(node.id) !== false)
-          .map((holder) => ({
-            severity: 'error',
-            code: 'PortTaken',
-            what: `Server ${name} in cluster ${cluster} needs port ${port} on ${node.hostname}, but that port is also published by ${holder.name}.`,
-            why: 'Only one container can bind the port, so the other cannot start.',
-            remedy: `Set a different \`port\` for server ${name} in the cluster file for ${cluster}, or free the port.`,
-          }));
-      }),
-    );
+  return clusters.filter(publishesServerPorts).flatMap(({ cluster, servers }) =>
+    servers.flatMap(({ name, port, node: selector }): DoctorFinding[] => {
+      const found = resolveNode(selector, nodes);
+      const node = 'problem' in found ? undefined : nodes.find(({ id }) => id === found.nodeId);
+      if (node === undefined) return [];
+      return holders
+        .filter((holder) => holder.service !== serviceName(cluster, name))
+        .filter((holder) => holder.port === port && holder.nodeIds?.includes(node.id) !== false)
+        .map((holder) => ({
+          severity: 'error',
+          code: 'PortTaken',
+          what: `Server ${name} in cluster ${cluster} needs port ${port} on ${node.hostname}, but that port is also published by ${holder.name}.`,
+          why: 'Only one container can bind the port, so the other cannot start.',
+          remedy: `Set a different \`port\` for server ${name} in the cluster file for ${cluster}, or free the port.`,
+        }));
+    }),
+  );
 }
 
 /** Checks the default server port when no cluster exists yet. */

@@ -2,6 +2,7 @@
 import { type SpecDraft } from '../spec/draft';
 import { createFieldError, quoteForMessage, type ValidationFinding } from '../spec/findings';
 import { DEFAULTS } from '../spec/generated';
+import { choosePublishedPorts } from '../spec/published-ports';
 import { endpointServiceName } from '../names';
 import { translateHbaForPgBouncer } from './hba';
 import { deriveProxyAccess } from './proxy-access';
@@ -9,13 +10,13 @@ import { deriveProxyAccess } from './proxy-access';
 /** Swarm limits service names to the length of a DNS label. */
 const MAX_SERVICE_NAME_LENGTH = 63;
 
-export function checkEndpointSpec(
-  { endpoint, servers = [], postgres }: SpecDraft,
-  cluster = '',
-): ValidationFinding[] {
+export function checkEndpointSpec(spec: SpecDraft, cluster = ''): ValidationFinding[] {
+  const { endpoint, servers = [], postgres } = spec;
   if (endpoint === undefined) return [];
   const at = 'spec.endpoint';
   const { port = DEFAULTS.endpoint.port, readOnlyPort } = endpoint;
+  const { pooling = DEFAULTS.endpoint.pooling } = endpoint;
+  const areBothPublished = choosePublishedPorts(spec).publishPorts === undefined;
   const ports = new Map(
     servers.map((server) => [server?.port ?? DEFAULTS.servers.port, server?.name ?? 'a server']),
   );
@@ -24,7 +25,7 @@ export function checkEndpointSpec(
     // using the same port is not necessarily a conflict.
     const owner =
       wanted === undefined || endpoint.nodes !== undefined ? undefined : ports.get(wanted);
-    if (owner === undefined) return [];
+    if (owner === undefined || !areBothPublished) return [];
     const message = `port ${wanted ?? ''} is already used by ${owner}, which runs on the same node as the endpoint`;
     return [createFieldError(`${at}.${path}`, message, 'use a different port, such as 6432')];
   };
@@ -49,7 +50,7 @@ export function checkEndpointSpec(
         ]
       : []),
     ...checkNetworks(endpoint, servers),
-    ...(endpoint.pooling === 'none' ? checkProxiedHba : checkPooledHba)(
+    ...(pooling === 'none' ? checkProxiedHba : checkPooledHba)(
       (postgres?.hba ?? []).map((line) => line ?? ''),
     ),
   ];
@@ -97,7 +98,7 @@ function checkProxiedHba(lines: readonly string[]): ValidationFinding[] {
     createFieldError(
       `spec.postgres.hba[${result.index}]`,
       `an endpoint with pooling: none cannot enforce this line, because ${result.problem}`,
-      'use IP ranges, and either reject a range completely or give it the same rules as all other admitted ranges; session and transaction pooling allow different rules per range',
+      'use IP ranges, and either reject a range completely or give it the same rules as all other admitted ranges. For different rules per range, set `endpoint: { pooling: session }` or `endpoint: false`',
     ),
   ];
 }

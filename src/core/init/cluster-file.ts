@@ -2,11 +2,13 @@
 import { type OffSiteFields } from './off-site';
 import { type NewClusterPlan, type PlannedNode } from './plan';
 import { applicationNetworkName, endpointAlias } from '../names';
+import { DEFAULT_SCHEDULE } from '../spec/defaults';
+import { DEFAULTS } from '../spec/generated';
 
 export interface InitChoices {
   readonly offSite?: OffSiteFields;
   readonly requiresTls?: boolean;
-  readonly isPrivate?: boolean;
+  readonly publishes?: boolean;
 }
 
 /**
@@ -19,14 +21,13 @@ export function renderClusterFile(
   choices: InitChoices = {},
 ): string {
   const { cluster, postgresVersion, nodes, serverPort, endpointPort } = plan;
-  const port = choices.isPrivate === true ? '' : `, port: ${serverPort}`;
+  const port = choices.publishes === true ? `, port: ${serverPort}` : '';
+  const { retention } = DEFAULTS.backup;
   return [
     `# yaml-language-server: $schema=${schemaUrl}`,
-    '#',
-    '# Before going live, consider:',
-    ...(choices.offSite === undefined ? ['# - off-site backups (archive.remote)'] : []),
-    ...(choices.requiresTls === true ? [] : ['# - mandatory TLS (tls.mode)']),
-    '# - client access rules (postgres.hba)',
+    ...(choices.offSite === undefined
+      ? ['#', '# To survive the loss of all nodes, add an off-site store (archive.remote).']
+      : []),
     'apiVersion: pgswarm.dev/v1',
     'kind: PostgresCluster',
     'metadata:',
@@ -41,31 +42,34 @@ export function renderClusterFile(
     ...nodes.map(
       (node, index) => `    - { name: pg${index + 1}, node: { ${formatSelector(node)} }${port} }`,
     ),
-    ...renderReplication(plan),
-    ...(choices.isPrivate === true
+    nodes.length === 1
+      ? '    # A single server cannot fail over. Add servers on other nodes for high availability.'
+      : '    # A standby is promoted automatically only if it has every acknowledged commit.',
+    '  endpoint:',
+    `    # Applications join the network ${applicationNetworkName(cluster)}, and connect to ${endpointAlias(cluster, 'rw')}.`,
+    ...(choices.publishes === true
       ? [
-          '  # Publish no port on the nodes.',
-          '  network: { publishPorts: false }',
-          '  endpoint:',
-          `    # Applications join the network ${applicationNetworkName(cluster)}, and connect to ${endpointAlias(cluster, 'rw')}.`,
+          "    # Other clients connect to this port on any server's node.",
+          `    port: ${endpointPort}`,
         ]
       : [
-          '  endpoint:',
-          "    # Applications connect to this port on any server's node and are routed to the primary.",
-          `    port: ${endpointPort}`,
+          '    # No port is published. For clients outside the Swarm, name one, which also requires TLS:',
+          `    # port: ${endpointPort}`,
         ]),
-    '    # Pass connections through unchanged. Use transaction for pooling and error-free switchovers.',
-    '    pooling: none',
-    ...(choices.requiresTls === true ? ['  tls: { mode: required }'] : []),
+    '    # Pass connections through unchanged.',
+    `    pooling: ${DEFAULTS.endpoint.pooling}`,
+    ...(choices.requiresTls === true || choices.publishes === true
+      ? ['  tls: { mode: required }']
+      : []),
     ...renderOffSite(cluster, choices),
     '  backup:',
-    '    # Take a base backup every day at 02:00 UTC.',
+    '    # Take a base backup at once, and then every day at 02:00 UTC.',
     '    schedules:',
-    "      - { name: nightly, schedule: '0 2 * * *' }",
-    '    # Keep the last seven backups, and the WAL for point-in-time recovery from them.',
-    '    retention: { keep: 7 }',
-    '    # Run a restore drill every Sunday at 04:00 UTC.',
-    "    drill: { schedule: '0 4 * * 0' }",
+    `      - { name: ${DEFAULT_SCHEDULE.name}, schedule: '${DEFAULT_SCHEDULE.schedule}' }`,
+    '    # Keep every moment of the last seven days restorable, and at least two backups.',
+    `    retention: { keep: ${retention.keep}, maxAge: ${retention.maxAge} }`,
+    '    # A weekly restore drill needs space for a second copy of the data:',
+    "    # drill: { schedule: '0 4 * * 0' }",
   ].join('\n');
 }
 
@@ -105,19 +109,6 @@ function renderMemorySettings({ memoryLimitMb }: NewClusterPlan): readonly strin
     '    # Each server may use about half of the memory available on the smallest node.',
     `    limits: { memory: ${formatMegabytes(memoryLimitMb)} }`,
   ];
-}
-
-function renderReplication({ isSynchronous, nodes }: NewClusterPlan): readonly string[] {
-  if (isSynchronous) {
-    return [
-      '  replication:',
-      '    # Each commit waits for one standby. Writes block while both standbys are unavailable.',
-      '    synchronous: { number: 1, durability: required }',
-    ];
-  }
-  return nodes.length === 1
-    ? ['    # A single server cannot fail over. Add servers on other nodes for high availability.']
-    : ['    # A standby is promoted automatically only if it has every acknowledged commit.'];
 }
 
 const formatMegabytes = (mb: number): string => (mb % 1024 === 0 ? `${mb / 1024}GB` : `${mb}MB`);

@@ -9,7 +9,7 @@ import { resolveNode } from '../swarm/nodes';
 import { lacksManagerFaultTolerance, plannedLayout } from '../what-if/quorum-loss';
 import { buildQuorumWarning } from '../what-if/quorum-warning';
 import { type Reason } from '../reasons';
-import { isPrivateCluster } from '../spec/private-cluster';
+import { publishesEndpointPorts, publishesServerPorts } from '../spec/published-ports';
 
 export interface SwarmInventory {
   readonly nodes: readonly NodeDiagnostics[];
@@ -33,7 +33,6 @@ export interface NewClusterPlan {
   readonly nodes: readonly PlannedNode[];
   readonly serverPort: number;
   readonly endpointPort: number;
-  readonly isSynchronous: boolean;
   /**
    * The memory limit per server. Null if a node has too little memory for a useful limit, or has
    * not reported its memory.
@@ -76,10 +75,7 @@ export function planNewCluster(cluster: string, swarm: SwarmInventory): NewClust
     throw createInitError('ClusterExists', cause);
   }
   const nodes = chooseNodes(swarm);
-  const usedPorts = [
-    ...swarm.publishedPorts,
-    ...swarm.clusters.filter((spec) => !isPrivateCluster(spec)).flatMap(listDeclaredPorts),
-  ];
+  const usedPorts = [...swarm.publishedPorts, ...swarm.clusters.flatMap(listDeclaredPorts)];
   const serverPort = findFreePort(DEFAULTS.servers.port, usedPorts);
   const memory = planMemory(nodes, swarm);
   return {
@@ -89,7 +85,6 @@ export function planNewCluster(cluster: string, swarm: SwarmInventory): NewClust
     nodes: nodes.map((node) => buildSelector(node, swarm.nodes)),
     serverPort,
     endpointPort: findFreePort(DEFAULTS.endpoint.port, [...usedPorts, serverPort]),
-    isSynchronous: nodes.length === RECOMMENDED_SERVER_COUNT,
     memoryLimitMb: memory.memoryLimitMb,
     warnings: [
       ...(swarm.image === null ? [NOT_INSTALLED_WARNING] : []),
@@ -203,10 +198,11 @@ function listQuorumWarnings(
  * Lists the ports that a cluster declares. They are treated as in use even if its services do not
  * exist yet.
  */
-const listDeclaredPorts = ({ servers, endpoint }: Spec): readonly number[] =>
-  [...servers.map(({ port }) => port), endpoint?.port, endpoint?.readOnlyPort].flatMap(
-    (port) => port ?? [],
-  );
+const listDeclaredPorts = (spec: Spec): readonly number[] =>
+  [
+    ...(publishesServerPorts(spec) ? spec.servers.map(({ port }) => port) : []),
+    ...(publishesEndpointPorts(spec) ? [spec.endpoint?.port, spec.endpoint?.readOnlyPort] : []),
+  ].flatMap((port) => port ?? []);
 
 function findFreePort(first: number, used: readonly number[]): number {
   let port = first;

@@ -7,7 +7,7 @@ import { type ObservedNode, type ObservedService, type ObservedSwarm } from '../
 import { type ClusterView, type ServerView } from '../situation';
 import { type ClusterState } from '../state';
 import { resolveNode } from '../swarm/nodes';
-import { isPrivateCluster } from '../spec/private-cluster';
+import { publishesServerPorts } from '../spec/published-ports';
 
 export interface Placement {
   readonly nodeId: string | null;
@@ -111,7 +111,7 @@ export function findPortHolder(
   server: ServerView,
   { swarm, situation }: PortView,
 ): ObservedService | null {
-  if (isPrivateCluster(situation.record.spec)) return null;
+  if (!publishesServerPorts(situation.record.spec)) return null;
   const { nodeId, spec, isRemoved } = server;
   if (isRemoved || nodeId === null || getPublishedPort(server) === spec.port) return null;
   const isHolder = (service: ObservedService): boolean => {

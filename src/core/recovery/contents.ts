@@ -3,6 +3,7 @@
  * must be optional.
  */
 import { type InstallationOptions } from '../installation/options';
+import { listFormerDefaults, withFormerDefaults } from '../spec/former-defaults';
 import { type PostgresCluster } from '../spec/generated';
 import { listSecretReferences } from '../spec/secret-references';
 import { type Spec } from '../spec/spec';
@@ -72,11 +73,11 @@ export const describeMissingSecrets = (
  * cluster's initial data.
  */
 export function buildRecoveryClusterFile(
-  { name, document, primary }: SavedCluster,
+  { name, identity, document, primary }: SavedCluster,
   source: 'volumes' | 'off-site' | { readonly lostAt: string },
 ): PostgresCluster | null {
   if (document === null) return null;
-  const { bootstrap: _, ...spec } = document.spec;
+  const { bootstrap: _, ...spec } = withFormerDefaults(document, listFormerDefaults(identity)).spec;
   if (source === 'volumes') {
     const server = spec.servers.find((each) => each.name === primary);
     return { ...document, spec: server === undefined ? spec : { ...spec, primary: server.name } };

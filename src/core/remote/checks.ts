@@ -1,4 +1,5 @@
 /** Validation of `spec.archive.remote` that the schema cannot express. */
+import { DEFAULTS } from '../spec/generated';
 import { type SpecDraft } from '../spec/draft';
 import { createFieldError, createFieldWarning, type ValidationFinding } from '../spec/findings';
 import { parseHostKey } from './spec';
@@ -11,11 +12,20 @@ export const checkOffSiteSpec = (spec: SpecDraft): ValidationFinding[] => [
 ];
 
 function checkRetention({ archive, backup }: SpecDraft): ValidationFinding[] {
-  if (archive?.remote?.retention === undefined || Object.keys(backup?.retention ?? {}).length > 0) {
+  if (
+    archive?.remote?.retention === undefined ||
+    Object.keys(backup?.retention ?? DEFAULTS.backup.retention).length > 0
+  ) {
     return [];
   }
   const message = 'nothing expires, because the store keeps every backup that the servers keep';
-  return [createFieldWarning(`${AT}.retention`, message, 'also set `spec.backup.retention`')];
+  return [
+    createFieldWarning(
+      `${AT}.retention`,
+      message,
+      'set `keep` or `maxAge` in `spec.backup.retention`',
+    ),
+  ];
 }
 
 function checkDestination({ archive }: SpecDraft): ValidationFinding[] {

@@ -1,4 +1,5 @@
 /** Rules that assign a requested backup to a server and record its result. */
+import { readClusterFile } from '../spec/former-defaults';
 import { describeCorruption } from '../activity/corruption';
 import {
   type BackupInstruction,
@@ -266,7 +267,7 @@ function orderFor(
     compression: view.spec.archive.compression,
     parent: request.incremental ? newestVerifiedBaseBackup(server) : null,
     because: `requested by ${by}`,
-    spec: view.situation.record.document,
+    spec: readClusterFile(view.situation.record),
   };
 }
 

@@ -27,7 +27,7 @@ import { endSettingsCheck } from '../swarm/settings-checks';
 import { findPendingNode } from '../membership/placement';
 import { type Reason } from '../reasons';
 import { pluralize } from '../plural';
-import { isPrivateCluster } from '../spec/private-cluster';
+import { publishesServerPorts } from '../spec/published-ports';
 
 const notReady = (reason: Reason): FailedCondition => ({ type: 'ObjectsReady', reason });
 
@@ -152,7 +152,7 @@ function findUnallocatedProxyNetwork({ spec, swarm }: ClusterView): ObservedNetw
 type PortConflict = readonly [ServerView, ServerView];
 
 function findPortConflict(view: ClusterView): PortConflict | null {
-  if (isPrivateCluster(view.spec)) return null;
+  if (!publishesServerPorts(view.spec)) return null;
   // A server that is waiting to move will release its port.
   const servers = view.servers.filter(
     (each) => !each.isRemoved && findPendingNode(each, view) === null,

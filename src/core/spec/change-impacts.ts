@@ -8,7 +8,7 @@ import { isOffSiteLocationLeft } from '../remote/spec';
 import { type OffSiteRetentionSpec } from '../remote/types';
 import { effectiveOffSiteRetention } from '../retention/off-site';
 import { TIERS } from '../retention/tiers';
-import { isPrivateCluster } from './private-cluster';
+import { publishesEndpointPorts, publishesServerPorts } from './published-ports';
 
 export interface SpecChangeImpact {
   /**
@@ -115,18 +115,23 @@ function lockCapacityHalved(
 }
 
 function portsChanged(before: Spec, after: Spec): readonly SpecChangeImpact[] {
-  if (isPrivateCluster(before) !== isPrivateCluster(after)) {
-    const text = isPrivateCluster(after)
-      ? 'all published ports will close, so only clients on an overlay network can connect'
-      : "the cluster's ports will be published on every interface of its nodes";
-    return [reversibleConsequence(text)];
-  }
-  return (['port', 'readOnlyPort'] as const).flatMap((field) => {
-    const port = before.endpoint?.[field] ?? null;
-    return port === null || port === after.endpoint?.[field]
-      ? []
-      : reversibleConsequence(`the endpoint on port ${port} will close and disconnect its clients`);
-  });
+  const published = (spec: Spec): readonly string[] => [
+    ...(publishesServerPorts(spec) ? ["the servers' ports"] : []),
+    ...[spec.endpoint?.port, spec.endpoint?.readOnlyPort].flatMap((port) =>
+      port != null && publishesEndpointPorts(spec) ? `the endpoint's port ${port}` : [],
+    ),
+  ];
+  const only = (one: Spec, other: Spec, effect: string): readonly SpecChangeImpact[] => {
+    const ports = published(one).filter((each) => !published(other).includes(each));
+    return ports.length === 0 ? [] : [reversibleConsequence(`${ports.join(' and ')} ${effect}`)];
+  };
+  return [
+    ...only(before, after, 'will close, which disconnects clients outside the Swarm'),
+    ...only(after, before, 'will be published on every interface of the nodes'),
+    ...(before.endpoint !== undefined && after.endpoint === undefined
+      ? [reversibleConsequence('the endpoint will be removed, which disconnects its clients')]
+      : []),
+  ];
 }
 
 function storageChanged(before: Spec, after: Spec): readonly SpecChangeImpact[] {

@@ -8,11 +8,12 @@ import { checkHighAvailabilitySpec } from './availability';
 import { checkEndpointSpec } from '../endpoint/checks';
 import { checkBackupSchedules } from '../backup/check-schedules';
 import { checkSpecValueRanges } from './bounds';
-import { type ClusterFileDraft, type ServerDraft, type SpecDraft } from './draft';
+import { readSpecDraft, type ClusterFileDraft, type ServerDraft, type SpecDraft } from './draft';
 import { DEFAULTS, type NodeChoice, type PostgresCluster } from './generated';
 import {
   createFieldError,
   fieldPath,
+  hasErrors,
   quoteForMessage,
   sortFindings,
   createFieldWarning,
@@ -49,7 +50,11 @@ import {
 } from './subnet';
 import { checkImportSpec } from '../import/spec';
 import { checkOldDataHolders, checkVersionChange } from '../major-upgrade/checks';
-import { isPrivateCluster } from './private-cluster';
+import {
+  choosePublishedPorts,
+  publishesEndpointPorts,
+  publishesServerPorts,
+} from './published-ports';
 
 /** Validates a document whose fields already have the correct types. */
 export function checkSpec(
@@ -58,10 +63,10 @@ export function checkSpec(
   context: ValidationContext = EMPTY_VALIDATION_CONTEXT,
 ): ValidationFinding[] {
   const cluster = document.metadata?.name;
-  const spec = document.spec ?? {};
+  const spec = readSpecDraft(document.spec);
   const otherClusters = others.filter((other) => other.cluster !== cluster);
   const own = others.find((other) => other.cluster === cluster);
-  return sortFindings([
+  const findings = [
     ...checkServers(spec, cluster),
     ...checkPortConflicts(spec, otherClusters, context.nodes),
     ...checkServiceNames(spec, cluster, otherClusters),
@@ -79,7 +84,6 @@ export function checkSpec(
     ...checkResources(spec),
     ...checkHighAvailabilitySpec(spec),
     ...checkBackupSchedules(spec),
-    ...checkEndpointSpec(spec, cluster),
     ...checkRolesAndDatabases(spec),
     ...checkLogicalReplication(spec),
     ...(context.allowed === undefined
@@ -88,7 +92,11 @@ export function checkSpec(
           ...checkAllowlists(spec, context.allowed, own),
           ...checkAccessAllowlists(spec, cluster ?? '', context.allowed),
         ]),
-  ]);
+  ];
+  // What is invalid anyway is not reported again for the endpoint, which the file may not mention.
+  const isNew = ({ path }: ValidationFinding): boolean =>
+    !hasErrors(findings.filter((other) => other.path === path));
+  return sortFindings([...findings, ...checkEndpointSpec(spec, cluster).filter(isNew)]);
 }
 
 // ── servers ──────────────────────────────────────────────────────────────────────────────────
@@ -191,15 +199,15 @@ function checkPortConflicts(
   others: readonly ExistingCluster[],
   nodes: readonly ObservedNode[],
 ): ValidationFinding[] {
-  if (isPrivateCluster(spec)) return [];
+  const published = { network: choosePublishedPorts(spec) };
   const taken = new Map<string, string>();
   const take = (binding: PortBinding | null, owner: string): void => {
     if (binding !== null) taken.set(binding.key, owner);
   };
-  for (const { cluster, servers = [], endpoint } of others.filter(
-    (each) => !isPrivateCluster(each),
-  )) {
-    for (const { name, node, port } of servers) {
+  for (const other of others) {
+    const { cluster, servers = [] } = other;
+    const endpoint = publishesEndpointPorts(other) ? other.endpoint : undefined;
+    for (const { name, node, port } of publishesServerPorts(other) ? servers : []) {
       take(resolvePortBinding(node, port, nodes), `server ${name} in cluster ${cluster}`);
     }
     for (const node of endpoint?.nodes ?? servers.map((server) => server.node)) {
@@ -210,7 +218,8 @@ function checkPortConflicts(
       }
     }
   }
-  const endpoints = Object.entries(endpointPorts(spec)).flatMap(([field, port]) => {
+  const ownPorts = publishesEndpointPorts(published) ? endpointPorts(spec) : {};
+  const endpoints = Object.entries(ownPorts).flatMap(([field, port]) => {
     const own = spec.endpoint?.nodes?.map((name) =>
       name === undefined ? {} : parseNodeSelector(name),
     );
@@ -222,6 +231,7 @@ function checkPortConflicts(
     const message = `port ${port} on ${binding.node} is already used by ${taken.get(binding.key) ?? ''}`;
     return [createFieldError(`spec.endpoint.${field}`, message, 'use a different port')];
   });
+  if (!publishesServerPorts(published)) return endpoints;
   const servers = listServerEntries(spec).flatMap(({ at, server: { name, node, port } }) => {
     const binding = resolvePortBinding(node, port, nodes);
     if (binding === null) return [];

@@ -12,7 +12,8 @@ import {
   type RemoteArchive,
   type RestoreSource,
 } from './generated';
-import { readSynchronous } from './draft';
+import { readEndpoint, readSpecDraft, readSynchronous, type EndpointDocument } from './draft';
+import { choosePublishedPorts } from './published-ports';
 import { ROTATING_LOG_DRIVER, LOG_ROTATION_OPTIONS } from '../swarm/user-settings';
 import { buildBootstrapRestoreConfig } from '../restore/bootstrap';
 import { parseDuration, parseSize, type ParsedQuantity } from './quantities';
@@ -34,6 +35,8 @@ import { DEFAULT_DISK_TIMEOUT_MS } from '../servers/disk-health';
 
 /** A parameter value as written in `spec.postgres.parameters`. */
 export type ParameterValue = string | number | boolean;
+
+export const DEFAULT_SCHEDULE = { name: 'nightly', schedule: '0 2 * * *' } as const;
 
 type BackupDocument = NonNullable<PostgresCluster['spec']['backup']>;
 
@@ -58,6 +61,8 @@ export function applySpecDefaults(
   const archive = { ...DEFAULTS.archive, ...spec.archive };
   const synchronous = readSynchronous(spec.replication?.synchronous);
   const declared = declaredObjects(spec, postgres.owner);
+  const published = choosePublishedPorts(readSpecDraft(spec));
+  const endpoint = readEndpoint(spec.endpoint);
   return {
     cluster: metadata.name,
     image: spec.image ?? null,
@@ -71,7 +76,7 @@ export function applySpecDefaults(
       database: postgres.database,
       owner: postgres.owner,
     },
-    network: networkOf(spec.network, subnet),
+    network: { ...networkOf(spec.network, subnet), ...published },
     primary: spec.primary,
     servers: spec.servers
       .map((server) => ({
@@ -107,8 +112,8 @@ export function applySpecDefaults(
     ...sharedStorageOf(spec.sharedStorage),
     ...declared,
     ...replicatedTables(spec, postgres.database),
-    ...(spec.tls === undefined ? {} : { tls: { ...DEFAULTS.tls, ...spec.tls } }),
-    ...(spec.endpoint === undefined ? {} : { endpoint: endpointOf(spec.endpoint) }),
+    ...tlsOf(spec.tls, published),
+    ...(endpoint === undefined ? {} : { endpoint: endpointOf(endpoint) }),
     archive: {
       compression: archive.compression,
       timeoutMs: valueOf(parseDuration(archive.timeout)),
@@ -119,6 +124,15 @@ export function applySpecDefaults(
     ...stopGracePeriodOf(spec),
     ...(spec.deletionPolicy === 'delete' ? { deletionPolicy: 'delete' } : {}),
   };
+}
+
+/** TLS is required by default if a port is published. The field is omitted if TLS is only offered. */
+function tlsOf(
+  declared: PostgresCluster['spec']['tls'] = {},
+  { publishPorts }: Pick<NetworkSpec, 'publishPorts'>,
+): Pick<Spec, 'tls'> {
+  const { mode = publishPorts === false ? 'offered' : 'required', ...others } = declared;
+  return mode === 'offered' && Object.keys(others).length === 0 ? {} : { tls: { mode, ...others } };
 }
 
 const stopGracePeriodOf = ({
@@ -255,7 +269,7 @@ function replicatedTables(
   };
 }
 
-function endpointOf(endpoint: NonNullable<PostgresCluster['spec']['endpoint']>): EndpointSpec {
+function endpointOf(endpoint: EndpointDocument): EndpointSpec {
   const {
     port,
     readOnlyPort = null,
@@ -325,14 +339,13 @@ function loggingOf({
 }
 
 function networkOf(
-  { subnet, mtu, encrypted, publishPorts }: NonNullable<PostgresCluster['spec']['network']> = {},
+  { subnet, mtu, encrypted }: NonNullable<PostgresCluster['spec']['network']> = {},
   free: string,
 ): NetworkSpec {
   return {
     subnet: subnet ?? free,
     ...(mtu === undefined ? {} : { mtu }),
     ...(encrypted === true ? { encrypted } : {}),
-    ...(publishPorts === false ? { publishPorts } : {}),
   };
 }
 
@@ -344,7 +357,11 @@ const retentionOf = ({
   maxAgeMs: maxAge === undefined ? null : valueOf(parseDuration(maxAge)),
 });
 
-function backupOf({ retention, schedules = [], drill }: BackupDocument = {}): BackupSpec {
+function backupOf({
+  retention = DEFAULTS.backup.retention,
+  schedules = [DEFAULT_SCHEDULE],
+  drill,
+}: BackupDocument = {}): BackupSpec {
   return {
     retention: retentionOf(retention),
     schedules: schedules.map((schedule) => ({

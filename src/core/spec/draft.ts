@@ -11,7 +11,24 @@ export type ClusterFileDraft<T> = T extends readonly (infer Item)[]
     ? { readonly [Key in keyof T]?: ClusterFileDraft<T[Key]> | undefined }
     : T;
 
-export type SpecDraft = ClusterFileDraft<PostgresCluster['spec']>;
+export type EndpointDocument = Exclude<PostgresCluster['spec']['endpoint'], boolean | undefined>;
+
+/** `endpoint` is absent only if the file disables it. */
+export type SpecDraft = ClusterFileDraft<
+  Omit<PostgresCluster['spec'], 'endpoint'> & { endpoint: EndpointDocument }
+>;
+
+export function readEndpoint<T extends object>(
+  setting: T | boolean = true,
+): Partial<T> | undefined {
+  if (setting === false) return undefined;
+  return setting === true ? {} : setting;
+}
+
+export const readSpecDraft = (spec: ClusterFileDraft<PostgresCluster['spec']> = {}): SpecDraft => ({
+  ...spec,
+  endpoint: readEndpoint(spec.endpoint),
+});
 
 /** Returns the standbys that `replication.synchronous` declares, or undefined if it declares none. */
 export function readSynchronous<T extends object>(

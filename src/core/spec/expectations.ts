@@ -356,7 +356,7 @@ function estimateArchiveSpace({ archive, backup, servers }: Spec): DiskSpaceEsti
   ];
   const kept =
     wanted.length === 0
-      ? 'retained indefinitely (spec.backup.retention is not set)'
+      ? 'retained indefinitely (spec.backup.retention sets no limit)'
       : `retaining ${wanted.join(' and ')}`;
   const isClosedEarly = servers.some(({ late }) => late?.replication === 'archive');
   const idle =

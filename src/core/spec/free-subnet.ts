@@ -4,6 +4,7 @@
  */
 import { type SpecAllowlists } from './allowlists';
 import { type ExistingCluster } from './existing-clusters';
+import { type FormerDefault } from './spec';
 import { networkName } from '../names';
 import type { ObservedSwarm } from '../observation';
 import { containsSubnet, formatSubnet, subnetsOverlap, parseSubnet, type Subnet } from './subnet';
@@ -17,6 +18,8 @@ export interface ValidationContext extends Pick<ObservedSwarm, 'nodes' | 'networ
    * The allowlists that apply to the file. Absent if the file comes from an unrestricted source.
    */
   readonly allowed?: SpecAllowlists;
+  /** The former defaults of each cluster that exists, or that has left its identity. */
+  readonly formerDefaults?: ReadonlyMap<string, readonly FormerDefault[]>;
 }
 
 /** The context for validation without a Docker connection. */

@@ -285,7 +285,7 @@ export interface PostgresCluster {
        */
       mtu?: number;
       /**
-       * Whether servers and endpoints publish their ports on their nodes. Swarm publishes a port on every interface. If false, applications connect to the endpoint over an overlay network, and the port numbers in this file are unused. A change causes a rolling update.
+       * Whether servers and endpoints publish their ports on their nodes. Swarm publishes a port on every interface. If omitted, the servers publish their ports only if one of them sets `port`, and the endpoint only if it sets `port` or `readOnlyPort`. If false, the port numbers in this file are unused. A change causes a rolling update.
        */
       publishPorts?: boolean;
       /**
@@ -327,74 +327,76 @@ export interface PostgresCluster {
       };
     };
     /**
-     * Provides a stable address for clients by running a proxy on each server's node and routing connections to the current primary. If omitted, clients connect directly to the servers.
+     * Provides a stable address for clients by running a proxy on each server's node and routing connections to the current primary. Every cluster has an endpoint unless this field is `false`.
      */
-    endpoint?: {
-      /**
-       * Host names or IDs of the nodes that run the endpoint. These nodes do not have to run a server. Defaults to the servers' nodes.
-       *
-       * @minItems 1
-       * @maxItems 100
-       *
-       * Items: Host name or ID of a node.
-       */
-      nodes?: string[];
-      /**
-       * Port on each endpoint node that routes connections to the primary.
-       */
-      port?: number;
-      /**
-       * Port on each endpoint node that routes connections to the standbys, or to the primary if no standby is available. If omitted, no read-only port is published.
-       */
-      readOnlyPort?: number;
-      /**
-       * Connection pooling mode. With `none`, the endpoint is a TCP proxy, and everything that works on a direct connection works through it. With `session`, a client keeps its server connection until it disconnects. With `transaction`, a client holds a server connection only during a transaction, so many clients can share a few connections and stay connected when the primary changes. Transaction pooling does not support `SET`, `LISTEN`, temporary tables or session-level advisory locks.
-       */
-      pooling?: 'none' | 'session' | 'transaction';
-      /**
-       * How long a switchover waits for the open transactions of pooled clients. New transactions wait during this time. It must not exceed half of `switchover.timeout`, and has no effect with `pooling: none`.
-       */
-      drainTimeout?: string;
-      /**
-       * Existing overlay networks that the endpoint joins, so that applications can keep their database host name. The endpoint listens on port 5432 on these networks. Changing the list restarts the endpoints one at a time.
-       *
-       * @maxItems 20
-       *
-       * Items: A network and the endpoint's names on it.
-       */
-      networks?: {
-        /**
-         * Name of the overlay network.
-         */
-        name: string;
-        /**
-         * Names that route to the primary. A name is not assigned while another service on the network has it.
-         *
-         * @maxItems 10
-         *
-         * Items: A DNS name.
-         */
-        aliases?: string[];
-        /**
-         * Names that route to the standbys. Requires `readOnlyPort`.
-         *
-         * @maxItems 10
-         *
-         * Items: A DNS name.
-         */
-        readOnlyAliases?: string[];
-      }[];
-      /**
-       * Maximum number of client connections to the endpoint on each node. Clients wait if no server connection is available.
-       */
-      maxClients?: number;
-    };
+    endpoint?:
+      | {
+          /**
+           * Host names or IDs of the nodes that run the endpoint. These nodes do not have to run a server. Defaults to the servers' nodes.
+           *
+           * @minItems 1
+           * @maxItems 100
+           *
+           * Items: Host name or ID of a node.
+           */
+          nodes?: string[];
+          /**
+           * Port on each endpoint node that routes connections to the primary. It is published only if you set it, `readOnlyPort` or `network.publishPorts`.
+           */
+          port?: number;
+          /**
+           * Port on each endpoint node that routes connections to the standbys, or to the primary if no standby is available. If omitted, no read-only port is published.
+           */
+          readOnlyPort?: number;
+          /**
+           * Connection pooling mode. With `none`, the endpoint is a TCP proxy, and everything that works on a direct connection works through it. With `session`, a client keeps its server connection until it disconnects. With `transaction`, a client holds a server connection only during a transaction, so many clients can share a few connections and stay connected when the primary changes. Transaction pooling does not support `SET`, `LISTEN`, temporary tables or session-level advisory locks.
+           */
+          pooling?: 'none' | 'session' | 'transaction';
+          /**
+           * How long a switchover waits for the open transactions of pooled clients. New transactions wait during this time. It must not exceed half of `switchover.timeout`, and has no effect with `pooling: none`.
+           */
+          drainTimeout?: string;
+          /**
+           * Existing overlay networks that the endpoint joins, so that applications can keep their database host name. The endpoint listens on port 5432 on these networks. Changing the list restarts the endpoints one at a time.
+           *
+           * @maxItems 20
+           *
+           * Items: A network and the endpoint's names on it.
+           */
+          networks?: {
+            /**
+             * Name of the overlay network.
+             */
+            name: string;
+            /**
+             * Names that route to the primary. A name is not assigned while another service on the network has it.
+             *
+             * @maxItems 10
+             *
+             * Items: A DNS name.
+             */
+            aliases?: string[];
+            /**
+             * Names that route to the standbys. Requires `readOnlyPort`.
+             *
+             * @maxItems 10
+             *
+             * Items: A DNS name.
+             */
+            readOnlyAliases?: string[];
+          }[];
+          /**
+           * Maximum number of client connections to the endpoint on each node. Clients wait if no server connection is available.
+           */
+          maxClients?: number;
+        }
+      | boolean;
     /**
      * TLS settings for connections. Every server and endpoint has a certificate for the name and address of its node. `pgswarm connect --ca` prints the CA certificate that clients need for verification.
      */
     tls?: {
       /**
-       * Whether clients must use TLS. With `offered`, TLS is optional. With `required`, unencrypted connections are rejected.
+       * Whether clients must use TLS. With `offered`, TLS is optional. With `required`, unencrypted connections are rejected. The default is `required` if the cluster publishes a port, and `offered` otherwise.
        */
       mode?: 'offered' | 'required';
       /**
@@ -611,7 +613,7 @@ export interface PostgresCluster {
      */
     backup?: {
       /**
-       * Retention policy for each server's archive. Expired backups are deleted first, followed by the WAL that no remaining backup needs. Without a policy, nothing is deleted and the disks eventually fill up.
+       * Retention policy for each server's archive. Expired backups are deleted first, followed by the WAL that no remaining backup needs. A declared policy replaces the default as a whole. With `{}`, nothing is deleted and the disks eventually fill up.
        */
       retention?: {
         /**
@@ -649,7 +651,7 @@ export interface PostgresCluster {
         remote?: boolean;
       };
       /**
-       * Schedules for automatic backups. Backups that are due at the same time run in the order listed.
+       * Schedules for automatic backups. The default is one base backup each night at 02:00 UTC, and `[]` disables it. Backups that are due at the same time run in the order listed.
        *
        * @maxItems 16
        */
@@ -667,7 +669,7 @@ export interface Server {
   name: string;
   node: NodeChoice;
   /**
-   * Port that is published on the node for client connections to this server.
+   * Port on the node for direct connections to this server. It is published only if a server sets it, or with `network.publishPorts`.
    */
   port?: number;
   /**
@@ -1047,10 +1049,9 @@ export const DEFAULTS = {
   roles: { password: 'generated', connectionLimit: -1 },
   databases: { connectionLimit: -1 },
   subscriptions: { from: { tls: 'offered' } },
-  network: { publishPorts: true, encrypted: false },
+  network: { encrypted: false },
   servers: { port: 5432, replication: 'streaming', hotStandby: true, applyDelay: '0s' },
-  endpoint: { port: 6432, pooling: 'session', drainTimeout: '1s', maxClients: 1000 },
-  tls: { mode: 'offered' },
+  endpoint: { port: 6432, pooling: 'none', drainTimeout: '1s', maxClients: 1000 },
   bootstrap: { import: { follow: false, jobs: 2 } },
   replication: { synchronous: { mode: 'any', durability: 'preferred' } },
   switchover: { maxLag: '16MB', timeout: '10s' },
@@ -1073,6 +1074,7 @@ export const DEFAULTS = {
   logging: { driver: 'json-file' },
   deletionPolicy: 'retain',
   backup: {
+    retention: { keep: 2, maxAge: '7d' },
     drill: { timeZone: 'UTC' },
     schedules: { timeZone: 'UTC', method: 'base', incremental: false, suspend: false },
   },

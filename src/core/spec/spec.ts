@@ -119,7 +119,8 @@ export interface NetworkSpec {
    */
   readonly mtu?: number;
   readonly encrypted?: true;
-  readonly publishPorts?: false;
+  /** Restricts the published ports. If absent, both the servers and the endpoints publish theirs. */
+  readonly publishPorts?: false | 'servers' | 'endpoint';
 }
 
 export interface ResourcesSpec {
@@ -371,6 +372,9 @@ export type NodeSelector =
   | { readonly id: string }
   | { readonly labels: Readonly<Record<string, string>> };
 
+/** A setting whose default was different before version 0.6.0. */
+export type FormerDefault = 'ports' | 'tls' | 'endpoint' | 'pooling' | 'schedules' | 'retention';
+
 /** A spec as it is kept in the store. */
 export interface SpecRecord {
   /** Incremented by every accepted change. */
@@ -383,6 +387,8 @@ export interface SpecRecord {
   readonly dataVersion?: number;
   /** The parsed cluster file, before defaults were applied. */
   readonly document: unknown;
+  /** Absent if the record was written before version 0.6.0. Read it with `listFormerDefaults`. */
+  readonly formerDefaults?: readonly FormerDefault[];
   readonly source: SpecSource;
   /** When the spec was applied, in ISO 8601. */
   readonly appliedAt: string;

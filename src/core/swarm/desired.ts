@@ -33,7 +33,7 @@ import { buildMountPointEnv, buildVolumeMount } from '../storage/mounts';
 import { type ImportSpec } from '../import/types';
 
 export { resolveNode } from './nodes';
-import { isPrivateCluster } from '../spec/private-cluster';
+import { publishesServerPorts } from '../spec/published-ports';
 
 /** Distinguishes a cluster's objects from those of an earlier cluster with the same name. */
 export const CLUSTER_UID_LABEL = 'dev.pgswarm.uid';
@@ -218,7 +218,7 @@ function desiredService(
       EndpointSpec: {
         Mode: 'dnsrr',
         Ports:
-          port === null || isPrivateCluster(spec)
+          port === null || !publishesServerPorts(spec)
             ? []
             : [
                 {

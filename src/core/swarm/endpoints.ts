@@ -26,7 +26,7 @@ import {
   type DesiredSwarmObjectInputs,
 } from './desired';
 import { aliasesOf, JOINS_NETWORKS_LABEL } from './joined-networks';
-import { isPrivateCluster } from '../spec/private-cluster';
+import { publishesEndpointPorts } from '../spec/published-ports';
 
 export interface DesiredEndpoints {
   readonly network: DesiredNetwork;
@@ -210,7 +210,7 @@ function serviceOf(
       UpdateConfig: { Parallelism: 1, Order: 'stop-first' },
       EndpointSpec: {
         Mode: 'dnsrr',
-        Ports: isPrivateCluster(spec)
+        Ports: !publishesEndpointPorts(spec)
           ? []
           : [
               {

@@ -7,6 +7,7 @@ import { awaitWithTimeout } from '../../adapters/timeout';
 import { OperatingError } from '../../core/errors';
 import { CLUSTER_LABEL, specRecordName, stateRecordName } from '../../core/names';
 import { type Store, type StoredRecord } from '../../core/ports';
+import { listFormerDefaults } from '../../core/spec/former-defaults';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState, type ClusterIdentity } from '../../core/state';
 import {
@@ -127,7 +128,8 @@ export class ClusterRecords {
     if (spec !== null && shouldDiscardIdentity(spec.value, state)) {
       if (stored !== null) await store.remove(stored);
     } else if (state?.systemIdentifier != null) {
-      const identity = deletedClusterIdentity(state);
+      const formerDefaults = listFormerDefaults(spec?.value ?? stored?.value ?? {});
+      const identity = { ...deletedClusterIdentity(state), formerDefaults };
       await (stored === null ? store.create(name, identity) : store.update(stored, identity));
     }
   }

@@ -166,7 +166,7 @@ export class BenchCluster {
     await this.deployment.mustPgswarm(
       'apply',
       '-f',
-      this.deployment.file('big.yaml', dump(document)),
+      this.deployment.directFile('big.yaml', dump(document)),
     );
   }
 }

@@ -7,4 +7,4 @@ spec:
   network: { subnet: 10.0.200.128/25 }
   primary: pg1
   servers:
-    - { name: pg1, node: { hostname: n1 }, port: 5432 }
+    - { name: pg1, node: { hostname: n1 } }

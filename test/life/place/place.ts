@@ -37,6 +37,7 @@ import { RootKeys } from './root-keys';
 import { Sessions } from './sessions';
 import { LocalSwarm, type SwarmObjects } from './swarm';
 import { type ClusterState } from '../../../src/core/state';
+import { withDirectAccess } from '../../support/documents';
 
 export const CLUSTER = 'life';
 /** All servers that a run may use. Their ports are reserved in advance. */
@@ -191,7 +192,7 @@ export class Place {
   async apply(document: unknown, ...options: readonly string[]): Promise<Typed> {
     this.#files += 1;
     const file = join(this.root, `spec-${this.#files}.yaml`);
-    writeFileSync(file, JSON.stringify(document));
+    writeFileSync(file, JSON.stringify(withDirectAccess(document)));
     return await this.type('apply', '-f', file, ...options);
   }
 

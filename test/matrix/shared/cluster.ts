@@ -46,7 +46,7 @@ spec:
   servers:
 ${servers.join('\n')}
 `;
-    const file = this.#deployment.file(`${this.name}.yaml`, text);
+    const file = this.#deployment.directFile(`${this.name}.yaml`, text);
     await this.#deployment.mustPgswarm('apply', '-f', file, '--wait=300');
     this.#uri = (
       await this.#deployment.mustPgswarm('connect', this.name, '--with-password')

@@ -3,6 +3,7 @@ import { validateDocument } from '../../../src/adapters/files/documents';
 import { type Spec } from '../../../src/core/spec/spec';
 import { type Random } from '../kernel/random';
 import { FIVE_NODES } from '../large';
+import { withDirectAccess } from '../../support/documents';
 
 export interface Bounds {
   readonly names: readonly string[];
@@ -84,7 +85,9 @@ export function generateFile(
       spec: { ...sections, primary, servers, network: { subnet: '10.0.200.0/24' } },
     };
     const { spec } = validateDocument(
-      JSON.parse(JSON.stringify(document, (_, value: unknown) => value ?? undefined)),
+      withDirectAccess(
+        JSON.parse(JSON.stringify(document, (_, value: unknown) => value ?? undefined)),
+      ),
     );
     if (spec !== null) return { servers, primary, sections, spec };
   }

@@ -333,5 +333,6 @@ const recordOf = (spec: Spec, generation: number): SpecRecord => ({
   source: { kind: 'apply', by: 'simulation' },
   appliedAt: '2026-01-01T00:00:00.000Z',
   appliedDigests: [],
+  formerDefaults: [],
   deletion: null,
 });
