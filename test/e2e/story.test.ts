@@ -1,16 +1,19 @@
 /**
- * The life of one cluster on a real Swarm, which `npm test` runs. After each step, every server must
- * have exactly the expected rows.
+ * The life of the smallest cluster file on a real Swarm, which `npm test` runs. An application in the
+ * Swarm writes through one host name. After each step, every server must have exactly the expected rows.
  */
+import { once } from 'node:events';
+import { createConnection } from 'node:net';
+import { join } from 'node:path';
 import { expect } from 'chai';
 import { isSettled } from '../matrix/cluster';
-import { waitFor } from '../lab/shell';
-import { Writer } from '../support/writer';
-import { Deployment } from './deployment';
+import { run, waitFor } from '../lab/shell';
+import { Deployment, ROOT } from './deployment';
+import { SwarmApplication } from './swarm-application';
 
 const CLUSTER = 'story';
 const SERVERS = ['pg1', 'pg2', 'pg3'];
-const ALL_ROWS = 'select run, id from pgswarm_writer order by run, id';
+const ALL_ROWS = 'select id from visits order by id';
 
 const clusterFile = (primary: string): string => `
 apiVersion: pgswarm.dev/v1
@@ -18,7 +21,6 @@ kind: PostgresCluster
 metadata: { name: ${CLUSTER} }
 spec:
   postgres: { version: 17 }
-  replication: { synchronous: { number: 1, durability: required } }
   primary: ${primary}
   servers:
     - { name: pg1, node: { hostname: n1 } }
@@ -26,10 +28,10 @@ spec:
     - { name: pg3, node: { hostname: n3 } }
 `;
 
-describe('a cluster on a real Swarm', function () {
+describe('a minimal cluster on a real Swarm', function () {
   this.timeout(300_000);
   let deployment: Deployment;
-  let uri: string;
+  let application: SwarmApplication;
   /** The contents of the table after the previous step. */
   let rows: readonly string[] = [];
   /** A moment between the switchover and the failover, so that the restore must cross a timeline. */
@@ -65,18 +67,8 @@ describe('a cluster on a real Swarm', function () {
   }
 
   /** Runs a step while a client writes. No earlier row and no acknowledged write may be missing. */
-  async function whileWriting(step: (writer: Writer) => Promise<unknown>): Promise<void> {
-    const writer = new Writer(uri, { intervalMs: 20 });
-    await writer.start();
-    try {
-      await step(writer);
-      await writer.waitForWrites(20, 120_000);
-    } finally {
-      await writer.stop();
-    }
-    const acknowledged = writer.attempts
-      .filter(({ outcome }) => outcome === 'acknowledged')
-      .map(({ id }) => `${writer.run}|${id}`);
+  async function whileWriting(step: () => Promise<unknown>): Promise<void> {
+    const acknowledged = await application.whileWriting(step);
     const found = await readEverywhere();
     const present = new Set(found);
     const missing = [...rows, ...acknowledged].filter((row) => !present.has(row));
@@ -86,6 +78,8 @@ describe('a cluster on a real Swarm', function () {
 
   before(async () => {
     deployment = await Deployment.open();
+    application = new SwarmApplication(deployment);
+    await application.remove();
   });
 
   afterEach(async function () {
@@ -94,17 +88,36 @@ describe('a cluster on a real Swarm', function () {
 
   after(async () => {
     await deployment.lab.repair();
+    await application.remove();
     await deployment.clear();
   });
 
-  it('is created from a file, and replicates to both standbys', async () => {
+  const now = (): Promise<string> =>
+    deployment.sql(CLUSTER, "select to_json(clock_timestamp()) #>> '{}'");
+
+  it('can fail over and be restored as soon as it has been created', async () => {
     await declare('pg1');
-    uri = (await deployment.mustPgswarm('connect', CLUSTER, '--with-password')).trim();
+    expect((await deployment.status(CLUSTER))?.synchronous?.guaranteed).to.match(/pg2.*pg3/);
+    expect(await deployment.mustPgswarm('backups', CLUSTER)).to.match(/\d{8}T\d{6}Z/);
+    await application.start(CLUSTER, 'n3');
     await whileWriting(() => deployment.ready(CLUSTER, 'pg1'));
   });
 
-  it('takes a backup', async () => {
-    await whileWriting(() => deployment.mustPgswarm('backup', CLUSTER));
+  it('listens on no database port of any node', async () => {
+    const { lab } = deployment;
+    for (const node of lab.nodes()) {
+      const connect = async (port: number): Promise<string> => {
+        const socket = createConnection(port, lab.address(node));
+        return await once(socket, 'connect')
+          .then(() => 'open', String)
+          .finally(() => socket.destroy());
+      };
+      expect(await connect(2377), node).to.equal('open');
+      for (const port of [5432, 6432]) expect(await connect(port), node).to.include('ECONNREFUSED');
+    }
+    const ports = ['service', 'ls', '--filter', `name=pgswarm-${CLUSTER}`, '--quiet'];
+    const ids = (await deployment.docker(ports)).split('\n');
+    expect(await deployment.docker(['service', 'inspect', ...ids])).not.to.include('PublishedPort');
   });
 
   it('switches over when the file names a different primary', async () => {
@@ -113,14 +126,25 @@ describe('a cluster on a real Swarm', function () {
   });
 
   it("fails over when the primary's node is lost, and takes the old primary back", async () => {
-    const time = await deployment.sql(CLUSTER, "select to_json(clock_timestamp()) #>> '{}'");
-    target = { time, rows };
-    await whileWriting(async (writer) => {
-      const old = writer.server;
+    target = { time: await now(), rows };
+    await whileWriting(async () => {
       await deployment.lab.kill('n2');
-      await writer.waitForOtherServer(old, 120_000);
+      await application.untilWritten();
       await deployment.lab.repair();
     });
+    expect(await query('pg2', 'select pg_is_in_recovery()')).to.equal('t');
+  });
+
+  it('gets a dropped table back with every row', async () => {
+    const time = await now();
+    await deployment.sql(CLUSTER, 'drop table visits');
+    const dump = await deployment.mustPgswarm(
+      ...['dump', CLUSTER, '--table', 'visits', '--time', time, '--transaction'],
+    );
+    const env = { ...process.env, DOCKER_HOST: await deployment.manager() };
+    const psql = [process.execPath, join(ROOT, 'dist/main.js'), 'psql', CLUSTER, '--superuser'];
+    await run(psql, { env, input: dump });
+    expect(await readEverywhere()).to.deep.equal(rows);
   });
 
   it('is restored to the moment before the failover, and accepts writes again', async () => {

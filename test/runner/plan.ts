@@ -79,6 +79,7 @@ const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   'e2e/off-site': ['object-stores'],
   'e2e/pair': ['prometheus'],
   'e2e/upgrade': ['object-stores'],
+  'e2e/upgrade-from-git': ['gitea'],
   'e2e/versions': ['postgres-15', 'postgres-18'],
 };
 
@@ -225,7 +226,7 @@ function everything(): readonly Part[] {
       queues: [{ lab: 'test', jobs: e2e('package').map(readingPackedPages) }],
     },
     // While all containers are replaced, a second lab can delay the primary until its lease expires.
-    { name: 'swarm-releases', queues: [{ lab: 'test', jobs: e2e('upgrade') }] },
+    { name: 'swarm-releases', queues: [{ lab: 'test', jobs: e2e('upgrade upgrade-from-git') }] },
     swarms('swarm-logical', [e2e('subscriber'), e2e('tables')]),
     swarms('swarm-migration', [e2e('major-upgrade import'), e2e('extensions versions')]),
     // Disaster recovery destroys its Swarm, so it comes last.
