@@ -93,7 +93,7 @@ describe('loading a file', function () {
   it('reads every format', async () => {
     const sql = dump('pg_dump shop');
     dump('pg_dump -Fd -f directory shop');
-    const windows = Buffer.from(`\ufeff${sql.toString().replaceAll('\n', '\r\n')}`, 'utf16le');
+    const windows = Buffer.from(sql.toString().replaceAll('\n', '\r\n'));
     const files = {
       ...{
         gzip: gzipSync(sql),
@@ -126,6 +126,16 @@ describe('loading a file', function () {
       expect(await target.sql(OWNERS, 'app'), name).to.equal('app');
       expect(await target.sql(CONTENTS, 'app'), name).to.equal(expected);
     }
+  });
+
+  it('refuses a dump with a byte order mark, but loads a script that has one', async () => {
+    const marked = `\ufeff${dump('pg_dump shop').toString()}`;
+    const utf16 = Buffer.from(marked, 'utf16le');
+    for (const file of [Buffer.from(marked), utf16, Buffer.from(utf16).swap16(), gzipSync(utf16)]) {
+      expect(await load(file)).to.include('byte order mark');
+    }
+    expect(await load(Buffer.from("\ufeffcreate table t as select 'Müller' v;"))).to.equal('app');
+    expect(await target.sql('table t', 'app')).to.equal('Müller');
   });
 
   it('marks new roles until the swap', async () => {

@@ -38,8 +38,7 @@ export async function loadLocalFile(
   let result = 'failed';
   const outdated: string[] = [];
   try {
-    const { note } = ports.output;
-    const loaded = await withInputContext(note, async (context) => {
+    const loaded = await withInputContext(async (context) => {
       const input = await (path === '-'
         ? openDumpStream(process.stdin, context)
         : openDumpPath(path, context));
@@ -57,7 +56,7 @@ export async function loadLocalFile(
           replace,
           keepsOwners,
           owner: postgres.owner,
-          note,
+          note: ports.output.note,
           onOutdatedColumns: (names) => outdated.push(...names),
           isDatabaseChosen: options.database !== undefined,
           allowsSuperusers: roles.some(({ name }) => name === 'postgres'),

@@ -12,7 +12,7 @@ import {
 } from '../../core/dump-file/archive-header';
 import { errorMessage } from '../../core/errors';
 import { createLoadError } from '../../adapters/postgres/load/client';
-import { decompress, gunzip, peek, restoreLineFeeds, skip, transcode, type Bytes } from './streams';
+import { decompress, gunzip, peek, restoreLineFeeds, skip, type Bytes } from './streams';
 import { unpack } from './unpack';
 
 /** `contents` is the archive's table of contents, `toc.dat`. */
@@ -29,7 +29,6 @@ export type DumpInput =
     };
 
 export interface InputContext {
-  readonly note: (text: string) => void;
   readonly createDirectory: () => Promise<string>;
 }
 
@@ -49,7 +48,9 @@ const OTHER_COMPRESSION: Readonly<Record<string, RegExp>> = {
   bzip2: /^425a683.314159/,
   lz4: /^04224d18/,
 };
-const UTF16_MARKS: Readonly<Record<string, string>> = { fffe: 'utf-16le', feff: 'utf-16be' };
+/** pg_dump never writes a byte order mark. A script that a person wrote can have that of UTF-8. */
+const REENCODED =
+  /^(\xff\xfe|\xfe\xff|\xef\xbb\xbf(PGDMP|[^]*-- PostgreSQL database (cluster )?dump))/;
 
 export async function openDumpPath(path: string, context: InputContext): Promise<DumpInput> {
   if (!(await stat(path)).isDirectory()) {
@@ -125,24 +126,21 @@ export async function openDumpStream(stream: Bytes, context: InputContext): Prom
 }
 
 async function openText(head: Buffer, bytes: Bytes, context: InputContext): Promise<DumpInput> {
-  const hex = head.toString('hex');
-  const encoding = UTF16_MARKS[hex.slice(0, 4)];
-  if (encoding !== undefined) {
-    return await openDumpStream(transcode(bytes, encoding, context.note), context);
+  const start = head.toString('latin1');
+  if (REENCODED.test(start)) {
+    throw createLoadError(
+      "it starts with a byte order mark, so an editor or a redirection in PowerShell has converted it, which can garble characters outside ASCII; dump again with pg_dump's option -f, or check the text and save it in its original encoding without the mark",
+    );
   }
-  if (hex.startsWith('efbbbf')) return await openDumpStream(skip(bytes, 3), context);
+  if (start.startsWith('\xef\xbb\xbf')) return await openDumpStream(skip(bytes, 3), context);
   if (head.subarray(0, TEXT_BYTES).includes(0)) {
     throw createLoadError('it is neither SQL nor an archive of pg_dump');
   }
-  const isConverted = CONVERTED_HEADER.test(head.toString('latin1'));
-  return { format: 'sql', bytes: isConverted ? restoreLineFeeds(bytes) : bytes };
+  return { format: 'sql', bytes: CONVERTED_HEADER.test(start) ? restoreLineFeeds(bytes) : bytes };
 }
 
 /** Provides temporary directories to `use`, and removes them afterwards. */
-export async function withInputContext<T>(
-  note: InputContext['note'],
-  use: (context: InputContext) => Promise<T>,
-): Promise<T> {
+export async function withInputContext<T>(use: (context: InputContext) => Promise<T>): Promise<T> {
   const directories: string[] = [];
   const createDirectory = async (): Promise<string> => {
     if (directories.length === MAX_NESTING) {
@@ -153,7 +151,7 @@ export async function withInputContext<T>(
     return path;
   };
   try {
-    return await use({ note, createDirectory });
+    return await use({ createDirectory });
   } finally {
     for (const path of directories) await rm(path, { recursive: true, force: true });
   }

@@ -77,27 +77,6 @@ export async function* decompress(bytes: Bytes, program: string): Bytes {
   }
 }
 
-/** Windows PowerShell writes UTF-16 when the output of pg_dump is redirected to a file. */
-export async function* transcode(
-  bytes: Bytes,
-  encoding: string,
-  note: (text: string) => void,
-): Bytes {
-  const decoder = new TextDecoder(encoding);
-  let isAscii = true;
-  for await (const chunk of bytes) {
-    const decoded = decoder.decode(chunk, { stream: true });
-    const encoded = Buffer.from(decoded);
-    if (isAscii && encoded.length !== decoded.length) {
-      isAscii = false;
-      note(
-        "The file is in UTF-16, as from a redirection in PowerShell, which can garble characters outside ASCII. Check those, or dump again with pg_dump's option -f.",
-      );
-    }
-    yield encoded;
-  }
-}
-
 /** Reverses the conversion of every line feed, which also affected values and function bodies. */
 export async function* restoreLineFeeds(bytes: Bytes): Bytes {
   let held = '';

@@ -95,7 +95,7 @@ export class FileLoader {
     changes: Partial<LoadFileOptions> = {},
   ): Promise<string> => {
     this.notes = [];
-    return await withInputContext(this.options.note, async (context) => {
+    return await withInputContext(async (context) => {
       const input = await (typeof file === 'string'
         ? openDumpPath(join(this.root, file), context)
         : openDumpStream(Readable.from([file]), context));
