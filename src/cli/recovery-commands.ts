@@ -106,7 +106,7 @@ export function createRestoreCommands(
       .addOption(
         new Option(
           '--accept-data-loss',
-          'open the copy although the source is lost, without its last changes',
+          'open the copy without the last changes of a source that is lost or not followed',
         ).conflicts(['cancel', 'abort']),
       )
       .option(

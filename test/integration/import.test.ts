@@ -12,6 +12,7 @@ import { SessionFactory } from '../../src/adapters/postgres/import/session';
 import { TABLES_SQL } from '../../src/adapters/postgres/import/sql';
 import { NO_EXCLUSIONS } from '../../src/core/import/exclusions';
 import { parseSourceAddress } from '../../src/core/import/source-address';
+import { type ImportReport } from '../../src/core/import/types';
 import { quoteSqlLiteral } from '../../src/core/postgres/declared';
 import { eventually } from '../support/eventually';
 import { freePort } from '../support/free-port';
@@ -132,7 +133,6 @@ describe('an import', function () {
     ).to.equal('t');
     expect(notes.join('\n'))
       .to.match(/imported databases \(o'dd "db"=x, shop\) have \d+ MB/)
-      .and.include('after the start of the copy are not imported')
       .and.include('passwords of legacy, managed are not imported, because they use MD5')
       .and.include('SUPERUSER is removed from admin, shop')
       .and.include('work_mem: "7MB"');
@@ -342,6 +342,98 @@ describe('an import', function () {
     await eventually(async () =>
       expect(await server.login('legacy', 'legacy')).to.include('failed'),
     );
+  });
+
+  describe('of a source that is in use', () => {
+    const SCHEMA = `grant create on schema public to managed; set role managed;
+      create table t (id serial primary key, v text); insert into t (v) values ('old'); select lo_from_bytea(7, 'old')`;
+    beforeEach(async () => {
+      await source.sql('create database busy owner managed');
+      await source.sql(`alter database busy set track_counts = off`);
+      await source.sql(SCHEMA, 'busy');
+      await source.sql('create database later owner managed');
+      await source.sql('set role managed; create table gate (n int primary key)', 'later');
+    });
+    afterEach(async () => {
+      await source.sql(
+        "select pg_terminate_backend(pid) from pg_stat_activity where datname in ('busy', 'later')",
+      );
+      for (const name of ['busy', 'later']) await source.sql(`drop database ${name}`);
+    });
+
+    /** Runs `write` after `busy` has been copied, while the copy of `later` waits for a lock. */
+    async function copyAround(write: () => Promise<unknown>): Promise<ImportReport> {
+      const [first, second] = [await source.connect('busy'), await source.connect('later')];
+      const awaitWaiting = async (database: string): Promise<unknown> =>
+        await eventually(async () =>
+          expect(
+            await source.sql("select datname from pg_stat_activity where wait_event_type = 'Lock'"),
+          ).to.equal(database),
+        );
+      // Each database is read twice: first its schema, and then its rows.
+      await second.query('begin; lock gate');
+      const result = server.copy(source.uri('managed'), { databases: ['busy', 'later'] });
+      await awaitWaiting('later');
+      await first.query('begin; lock t');
+      await second.query('commit');
+      await awaitWaiting('busy');
+      await second.query('begin; lock gate');
+      await first.query('commit');
+      await awaitWaiting('later');
+      await write();
+      await second.query('commit');
+      expect(await result).to.equal('copied');
+      return await server.order({ kind: 'follow' }, ['complete', 'failed']);
+    }
+
+    for (const [write, change] of [
+      ['truncate t', 'the rows of public.t'],
+      ["select nextval('t_id_seq')", 'sequence values'],
+      ['create table added as select 1', 'tables, views or indexes'],
+      ["select lo_put(7, 0, 'new')", 'large objects'],
+      ["begin; update t set v = 'new'", 'uncommitted rows of public.t'],
+    ] as const) {
+      it(`stays closed after: ${write}`, async () => {
+        const writer = await source.connect('busy', 'managed');
+        const { state, message } = await copyAround(async () => await writer.query(write));
+        expect(state).to.equal('failed');
+        expect(message).to.include(`written to during the copy (database busy: ${change}`);
+      });
+    }
+
+    it('opens after maintenance, a rollback and writes to a different database', async () => {
+      const { state, message } = await copyAround(async () => {
+        for (const text of [
+          'vacuum freeze analyze',
+          'begin; delete from t; rollback',
+          'create temporary table s as table t',
+        ]) {
+          await source.sql(text, 'busy');
+        }
+        await source.sql('create table elsewhere (); drop table elsewhere');
+      });
+      expect(state, message).to.equal('complete');
+    });
+
+    it('opens without a transaction that was open at the snapshot only if the user accepts that', async () => {
+      const writer = await source.connect('busy', 'managed');
+      await writer.query("begin; select lo_from_bytea(8, 'new')");
+      const { message } = await copyAround(async () => await writer.query('commit'));
+      expect(message).to.include('pgswarm cutover new-shop --accept-data-loss');
+      const cutover = { kind: 'cutover', id: 'c1', timeoutMs: 30_000 } as const;
+      await server.order(cutover, ['failed']);
+      const { missing } = await server.order({ ...cutover, id: 'c2', isForced: true }, ['drained']);
+      expect(missing?.join()).to.include('large objects');
+      expect(await server.login('managed', SOURCE_PASSWORD)).to.include('pg_hba.conf rejects');
+      await server.order({ kind: 'finish', isForced: true }, ['complete']);
+      await eventually(async () =>
+        expect(await server.login('managed', SOURCE_PASSWORD)).to.equal('admitted'),
+      );
+      expect(
+        await server.sql('select *, (select count(*) from pg_largeobject_metadata) from t', 'busy'),
+      ).to.equal('1|old|1');
+      await server.order({ kind: 'follow' }, ['complete']);
+    });
   });
 
   describe('through a pooler', () => {

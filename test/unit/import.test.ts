@@ -136,6 +136,22 @@ describe("an import's rules", () => {
     expect(done.state?.inheritedPasswords).not.to.equal(undefined);
   });
 
+  it('keep a plain import closed after writes to its source, until the loss is accepted', () => {
+    const held = answer(copied, { state: 'failed' });
+    expect(decide(held).steps).to.deep.equal([]);
+    expect([describeAccess(held), readiness(held)]).to.deep.equal([
+      'closed closed',
+      'ImportFailed',
+    ]);
+    expect(buildImportStatus(buildClusterView(held, held.state!)).import?.phase).to.equal('failed');
+    const cutover = { id: 'c1', timeoutMs: 9, isForced: true } as const;
+    const forced = afterRecord(withTask(held, { phase: 'following', cutover }));
+    const opened = afterRecord(answer(forced, { state: 'drained', missing: ['some rows'] }));
+    expect(describeAccess(opened)).to.equal('open open');
+    const { import: status } = buildImportStatus(buildClusterView(opened, opened.state!));
+    expect(status?.notes).to.deep.equal(['a note', 'some rows']);
+  });
+
   it("keep pg_cron's jobs off until the cluster opens", () => {
     const parameters = { shared_preload_libraries: 'pg_cron' };
     const closed = withSpec(copied, { postgres: { ...copied.record.spec.postgres, parameters } });

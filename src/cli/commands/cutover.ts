@@ -15,7 +15,7 @@ export interface CutoverOptions {
   readonly cancel?: boolean;
   /** Abandon the running attempt, and keep following. */
   readonly abort?: boolean;
-  /** Open the copy although the source is lost. */
+  /** Open the copy although the source is lost, or was written to during a plain import. */
   readonly acceptDataLoss?: boolean;
   readonly timeout: number;
   readonly yes?: boolean;
@@ -54,7 +54,7 @@ function describeConsequences(
     return `Cluster ${cluster} will stop following its source, and can then only be deleted. The source keeps running.`;
   }
   return acceptDataLoss === true
-    ? `Cluster ${cluster} will accept clients without the changes that it has not received from the source. Make sure that the source stays down.`
+    ? `Cluster ${cluster} will accept clients without the changes that it has not received from the source. Make sure that no application uses the source afterwards.`
     : `The source's sessions will be terminated, and its imported databases will no longer accept connections. Cluster ${cluster} will then accept clients.`;
 }
 

@@ -46,9 +46,7 @@ export function buildImportNotes(
   const names = listSome(databases.map(({ name }) => name));
   return [
     `The source runs PostgreSQL ${server.version}. The imported databases (${names}) have ${formatMegabytes(total)}, and the copy needs about ${formatMegabytes(estimateImportBytes(source))} on the primary's data volume.`,
-    ...(follow
-      ? describeLateCopies(source, target, spec)
-      : ['Writes to the source after the start of the copy are not imported.']),
+    ...(follow ? describeLateCopies(source, target, spec) : []),
     ...describeExclusions(source, spec),
     ...describeRoles(source, target),
     ...note(

@@ -45,6 +45,11 @@ export const findCopyObstacles = ({ server, databases }: InspectedSource): reado
     ),
     ...tablesWhere(
       database,
+      ({ isUnlogged }) => isUnlogged && server.isStandby,
+      (names) => `a standby has no rows of unlogged tables (${names}); import from its primary`,
+    ),
+    ...tablesWhere(
+      database,
       ({ hasOids }) => hasOids,
       (names) => `the OIDs of ${names} would be lost; run ALTER TABLE … SET WITHOUT OIDS first`,
     ),

@@ -37,6 +37,10 @@ export function buildImportStatus(view: ClusterView): { readonly import?: Import
   const { phase, lastCutover } = state.import;
   const notes = [...state.import.notes, ...(lastCutover?.missing ?? [])];
   if (phase === 'done' && !isDeclared) return {};
+  const report = findCurrentImportReport(view);
+  if (phase === 'copied' && report?.state === 'failed') {
+    return { import: { phase: 'failed', notes: report.notes } };
+  }
   if (phase !== 'following') return { import: { phase, notes } };
   return { import: buildFollowingStatus(view, state.import) };
 }
@@ -108,6 +112,10 @@ function describeDoubt(
   const message = `the copy may lack rows, because the cluster failed over while it followed the source. The source is not affected. Import again, or run pgswarm cutover ${cluster}, which compares all rows before it closes the source`;
   return { reason: 'ImportUnverified', message };
 }
+
+/** Names the ways out for a plain import whose source has changed. */
+export const describeOutdatedCopy = (cluster: string, change: string): string =>
+  `the cluster stays closed, because ${change}. To copy again, run pgswarm delete ${cluster} --volumes, stop the application or set bootstrap.import.follow, and apply the file. To open the copy as it is, run: pgswarm cutover ${cluster} --accept-data-loss`;
 
 /** Explains why a cluster with an import does not accept clients. */
 export function describeClosedImport(view: ClusterView): Explanation {

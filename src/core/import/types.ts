@@ -26,7 +26,7 @@ export interface ImportSpec {
 }
 
 export type ImportPhase =
-  /** The primary has not yet reported whether its data follows a source. */
+  /** The primary has not yet reported that its data is complete, or follows a source. */
   | 'copied'
   | 'following'
   /** The cluster accepts clients, and the replication objects are being removed. */
@@ -56,7 +56,7 @@ export interface CutoverTask {
   readonly id: string;
   /** How long the source may be closed before the cutover is abandoned. */
   readonly timeoutMs: number;
-  /** Set if the user accepts the copy as it is, because the source is lost. */
+  /** Set if the user accepts the copy as it is, because the source is lost or was not followed. */
   readonly isForced?: true;
   /** The instance manager that runs the cutover; absent until it starts. */
   readonly begun?: { readonly server: string; readonly bootId: string; readonly term: number };

@@ -105,10 +105,10 @@ function findCutoverResult(view: ClusterView): Transition | null {
 
 function commitCutover(view: ClusterView, task: ImportTask, report: ImportReport): Transition {
   const { missing } = report;
-  const source = missing === undefined ? 'the source is closed' : 'the source is lost';
+  const source = missing === undefined ? 'the source is closed' : 'the data loss was accepted';
   const { next, message } = moveTo(
     view,
-    { ...withCutoverPosition(task, report, view), isBackupDue: true },
+    { ...withCutoverPosition(task, report, view), notes: report.notes, isBackupDue: true },
     'opened',
     `${source}, and the cluster is being opened to clients`,
   );

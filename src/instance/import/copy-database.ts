@@ -13,9 +13,6 @@ import { describeFunctionPaths } from '../../adapters/postgres/function-paths';
 import {
   chooseRowHash,
   matchFloatFormat,
-  readExtensionFingerprint,
-  readFingerprint,
-  type Fingerprint,
   type TableChecksum,
 } from '../../adapters/postgres/import/checksums';
 import { inspectDatabase, refuseImport } from '../../adapters/postgres/import/inspect';
@@ -44,6 +41,7 @@ import { type InspectedDatabase } from '../../core/import/source';
 import { quoteSqlLiteral } from '../../core/postgres/declared';
 import { restoreDatabase, type RestoreDatabaseOptions } from '../backup/restore-database';
 import { type SourceAccess } from './source-access';
+import { readSourceFingerprint, type CopiedSnapshot } from './source-changes';
 import { computeChecksums, verifyCopy, type VerificationContext } from './verify-copy';
 
 export interface CopyContext extends VerificationContext {
@@ -55,6 +53,7 @@ interface Snapshot {
   /** The session that keeps the snapshot valid. */
   readonly session: SqlSession;
   readonly id: string;
+  readonly xmin: string;
   /** The database as it was when its tables were published. */
   readonly published: InspectedDatabase;
 }
@@ -89,7 +88,7 @@ export async function copyDatabase(
   context: CopyContext,
   database: InspectedDatabase,
   replicationName: string | null,
-): Promise<Fingerprint> {
+): Promise<CopiedSnapshot> {
   const failed = new AbortController();
   const signal = AbortSignal.any([context.signal, failed.signal]);
   try {
@@ -138,18 +137,12 @@ async function copy(
   sessions: SessionFactory,
   database: InspectedDatabase,
   replicationName: string | null,
-): Promise<Fingerprint> {
+): Promise<CopiedSnapshot> {
   const { access, onProgress } = context;
   const { excluded } = database;
   onProgress(`taking a snapshot of database ${database.name} on the source`);
   const snapshot = await takeSnapshot(context, sessions, database, replicationName);
-  const fingerprint =
-    replicationName === null
-      ? {}
-      : {
-          ...(await readFingerprint(snapshot.session, excluded)),
-          ...(await readExtensionFingerprint(snapshot.session, excluded)),
-        };
+  const fingerprint = await readSourceFingerprint(snapshot.session, database, context.spec);
   const copied = await inspectDatabase(snapshot.session, database, excluded);
   if (replicationName !== null) assertStillPublished(context, snapshot.published, copied);
 
@@ -188,7 +181,7 @@ async function copy(
   if (replicationName !== null) {
     await subscribe(target, replicationName, access.conninfo(database.name));
   }
-  return fingerprint;
+  return { database: copied, fingerprint, xmin: snapshot.xmin, hash, expected };
 }
 
 async function takeSnapshot(
@@ -211,8 +204,10 @@ async function takeSnapshot(
     await importSnapshot(session, await createSlot(replication, replicationName));
     replication.close();
   }
-  const { id } = await session.one<{ id: string }>('select pg_export_snapshot() as id');
-  return { session, id, published };
+  const { id, xmin } = await session.one<Pick<Snapshot, 'id' | 'xmin'>>(
+    'select pg_export_snapshot() as id, txid_snapshot_xmin(txid_current_snapshot())::text as xmin',
+  );
+  return { session, id, xmin, published };
 }
 
 const versionsOf = ({ server, target }: CopyContext): FollowedVersions => ({

@@ -38,14 +38,16 @@ import {
 import {
   buildImportedPasswordStatements,
   buildImportedRoleStatements,
+  isImportedRole,
 } from '../../core/import/role-statements';
 import { type ImportTarget, type InspectedSource } from '../../core/import/source';
 import { type ImportSpec } from '../../core/import/types';
 import { quoteSqlIdentifier } from '../../core/postgres/declared';
 import { requireDiskSpace } from '../backup/disk-space';
 import { copyDatabase, rehearseSchema, type CopyContext } from './copy-database';
-import { writeImportManifest, type CopiedDatabase, type FollowedSource } from './manifest';
+import { writeImportManifest, type FollowedSource } from './manifest';
 import { type SourceAccess } from './source-access';
+import { findSourceChanges, type CopiedSnapshot } from './source-changes';
 import { withStagingServer } from './staging-server';
 
 export interface CopySourceOptions extends NewDataDirectoryOptions {
@@ -95,7 +97,11 @@ export async function copySource(options: CopySourceOptions): Promise<void> {
       const databases = await copyDatabases(options, source, context);
       const outdated = await listOutdatedColumns(options, source, address);
       const skipped = await inTarget(async (admin) => await applyProperties(source, admin));
+      const sourceChange = spec.follow
+        ? null
+        : await describeSourceChange(options, source, context, databases);
       await writeImportManifest(directory, {
+        ...(sourceChange === null ? {} : { sourceChange }),
         notes: [...notes, ...skipped, ...describeSkippedGrants([...grants]), ...found],
         ...(outdated.length === 0 ? {} : { outdatedColumns: truncateNames(outdated) }),
         ...(spec.follow ? { followed: describeFollowed(source, databases, options) } : {}),
@@ -126,9 +132,45 @@ async function listOutdatedColumns(
   return names;
 }
 
-async function checkSource(options: CopySourceOptions): Promise<InspectedSource> {
-  const { cluster, spec, access, target, signal, directory } = options;
-  const source = await SessionFactory.use(
+/** Returns null only if the source is known to be unchanged. An error does not discard the copy. */
+async function describeSourceChange(
+  options: CopySourceOptions,
+  source: InspectedSource,
+  context: CopyContext,
+  snapshots: readonly CopiedSnapshot[],
+): Promise<string | null> {
+  const written = 'the source was written to during the copy';
+  const listGlobals = ({ roles, databases }: InspectedSource): string =>
+    JSON.stringify([
+      roles.filter(({ name }) => isImportedRole(name)),
+      databases.map(({ name }) => name),
+    ]);
+  try {
+    options.onProgress('checking that the source has not changed');
+    for (const snapshot of snapshots) {
+      const changes = await SessionFactory.use(
+        options.signal,
+        async (sessions) => await findSourceChanges(context, sessions, snapshot),
+      );
+      if (changes.length > 0)
+        return `${written} (database ${snapshot.database.name}: ${listSome(changes)})`;
+    }
+    const isSame = listGlobals(await inspect(options)) === listGlobals(source);
+    return isSame ? null : `${written} (its roles or its list of databases)`;
+  } catch (error) {
+    options.signal.throwIfAborted();
+    return `the source could not be checked for writes during the copy (${errorMessage(error)})`;
+  }
+}
+
+const inspect = async ({
+  cluster,
+  spec,
+  access,
+  target,
+  signal,
+}: CopySourceOptions): Promise<InspectedSource> =>
+  await SessionFactory.use(
     signal,
     async (sessions) =>
       await inspectSource(sessions, {
@@ -139,6 +181,10 @@ async function checkSource(options: CopySourceOptions): Promise<InspectedSource>
         slotOf: (database) => replicationObjectName(cluster, database),
       }),
   );
+
+async function checkSource(options: CopySourceOptions): Promise<InspectedSource> {
+  const { spec, target, directory } = options;
+  const source = await inspect(options);
   const obstacles = [
     ...findCopyObstacles(source),
     ...(spec.follow ? findFollowObstacles(source, target) : []),
@@ -213,15 +259,13 @@ async function copyDatabases(
   options: CopySourceOptions,
   source: InspectedSource,
   context: CopyContext,
-): Promise<readonly CopiedDatabase[]> {
+): Promise<readonly CopiedSnapshot[]> {
   const { cluster, spec, signal } = options;
   if (spec.follow) await removeReplicationObjects(options, source, signal);
-  const copied: CopiedDatabase[] = [];
+  const copied: CopiedSnapshot[] = [];
   for (const database of source.databases) {
     const name = replicationObjectName(cluster, database.name);
-    const fingerprint = await copyDatabase(context, database, spec.follow ? name : null);
-    const { schemas, extensions } = database.excluded;
-    copied.push({ database: database.name, name, fingerprint, excluded: { schemas, extensions } });
+    copied.push(await copyDatabase(context, database, spec.follow ? name : null));
   }
   return copied;
 }
@@ -246,13 +290,18 @@ async function applyProperties(
 
 const describeFollowed = (
   source: InspectedSource,
-  databases: readonly CopiedDatabase[],
-  { spec, target }: CopySourceOptions,
+  snapshots: readonly CopiedSnapshot[],
+  { cluster, spec, target }: CopySourceOptions,
 ): FollowedSource => ({
   keepsMd5Passwords: target.allowsMd5Passwords,
   exclusions: listExclusions(spec),
   controlDatabase: chooseControlDatabase(source) ?? '',
-  databases,
+  databases: snapshots.map(({ database: { name, excluded }, fingerprint }) => ({
+    database: name,
+    name: replicationObjectName(cluster, name),
+    fingerprint,
+    excluded: { schemas: excluded.schemas, extensions: excluded.extensions },
+  })),
   ...(spec.databases === undefined ? { knownDatabases: source.connectable } : {}),
 });
 

@@ -21,7 +21,11 @@ import {
   isSourceRolledBack,
   waitUntilApplied,
 } from '../../adapters/postgres/import/replication';
-import { markSequencesCurrent } from '../../adapters/postgres/import/sequences';
+import {
+  markSequencesCurrent,
+  readSequences,
+  SEQUENCES_PER_QUERY,
+} from '../../adapters/postgres/import/sequences';
 import { type SessionFactory, type SqlSession } from '../../adapters/postgres/import/session';
 import {
   buildRefreshSql,
@@ -29,7 +33,6 @@ import {
   FILE_NUMBERS_SQL,
   MATERIALIZED_VIEWS_SQL,
   PUBLISHED_TABLES_SQL,
-  SEQUENCES_SQL,
   TABLES_SQL,
 } from '../../adapters/postgres/import/sql';
 import { waitForStandbys } from '../../adapters/postgres/import/standbys';
@@ -42,7 +45,6 @@ import { buildImportedPasswordStatements } from '../../core/import/role-statemen
 import { type SourceDatabase } from '../../core/import/source';
 import { type SourceAddress } from '../../core/import/source-address';
 import { type CutoverTask } from '../../core/import/types';
-import { quoteSqlLiteral } from '../../core/postgres/declared';
 import { type Lsn } from '../../core/postgres/lsn';
 import { finishLateCopy, rehearseLateCopy, type LateCopy } from './late-copy';
 import { type CopiedDatabase, type FollowedSource } from './manifest';
@@ -72,7 +74,6 @@ export interface PreparedDatabase extends ConnectedDatabase, LateCopy {
   readonly fileNumbers: ReadonlyMap<string, string>;
 }
 
-const SEQUENCES_PER_QUERY = 500;
 /** A source that has returned empty, or from an old backup, also lacks its slots and its tables. */
 const LOST_SOURCE_HINT =
   'If the source has lost data, this cluster may have the only copy: stop the source, and cut over with --accept-data-loss';
@@ -313,19 +314,11 @@ async function drain(database: PreparedDatabase): Promise<void> {
   await finishLateCopy({ ...database, differing });
   // A view that was refreshed earlier may have been computed from the differing rows.
   await refreshViews(database, differing.length > 0);
-  const sequences = await source.query<{ name: string }>(SEQUENCES_SQL, [
-    database.excluded ?? NO_EXCLUSIONS,
-  ]);
+  const sequences = await readSequences(source, database.excluded ?? NO_EXCLUSIONS);
   for (let from = 0; from < sequences.length; from += SEQUENCES_PER_QUERY) {
-    const reads = sequences
-      .slice(from, from + SEQUENCES_PER_QUERY)
-      .map(
-        (each) =>
-          `select ${quoteSqlLiteral(each.name)}::text as name, last_value::text as value, is_called from ${each.name}`,
-      );
     await target.query(
       'select setval(name::regclass, value::int8, is_called) from json_to_recordset($1) s (name text, value text, is_called bool)',
-      [JSON.stringify(await source.query(reads.join(' union all ')))],
+      [JSON.stringify(sequences.slice(from, from + SEQUENCES_PER_QUERY))],
     );
   }
   // This commit flushes the earlier ones, and waits for the synchronous standbys if there are any.

@@ -9,6 +9,7 @@ import { errorMessage, OperatingError } from '../../core/errors';
 import { type ImportOrder, type ImportReport, type ImportSpec } from '../../core/import/types';
 import { userParameters, type ServerEnvironment } from '../../core/postgres/settings';
 import { closeForImport } from '../../core/import/settings';
+import { describeOutdatedCopy } from '../../core/import/status';
 import { type Assignment, type InstanceSettings } from '../../core/protocol';
 import { truncate } from '../../core/truncate';
 import { type InstanceEnvironment } from '../environment';
@@ -39,7 +40,7 @@ import {
 } from './following';
 import { forceCutover } from './forced-cutover';
 import { LeftoverImportGuard } from './leftover-guard';
-import { readImportManifest } from './manifest';
+import { readImportManifest, writeImportManifest } from './manifest';
 import { SchemaMonitor } from './schema-monitor';
 import {
   openSourceAccess,
@@ -281,10 +282,17 @@ export class Importer implements InstanceComponent {
   ): Promise<void> {
     const { environment, machine } = this.#options;
     if (order.kind === 'cutover') this.#attemptedCutover = order.id;
-    const { followed, ...findings } = await readImportManifest(
-      dataDirectory(environment.dataVolume),
-    );
+    const directory = dataDirectory(environment.dataVolume);
+    const { followed, sourceChange, ...findings } = await readImportManifest(directory);
     this.#findings = findings;
+    if (sourceChange !== undefined && order.kind !== 'cancel') {
+      if (order.kind !== 'finish') {
+        await this.#holdOutdatedCopy(order, sourceChange, signal);
+        return;
+      }
+      // A rolled-back state record must not close the cluster again.
+      await writeImportManifest(directory, findings);
+    }
     const local = followed === undefined ? null : { sessions, machine, followed };
     if (local === null) {
       this.#isCutOver = true;
@@ -305,6 +313,19 @@ export class Importer implements InstanceComponent {
       await this.#open(local);
     }
     await this.#useSource(order, local, signal);
+  }
+
+  async #holdOutdatedCopy(order: ImportOrder, change: string, signal: AbortSignal): Promise<void> {
+    if (order.kind === 'cutover' && order.isForced === true) {
+      await this.#awaitOpening(
+        order,
+        { missing: [`The copy may lack changes, because ${change}.`] },
+        signal,
+      );
+    } else {
+      const message = describeOutdatedCopy(this.#options.environment.cluster, change);
+      this.#publish(order, { state: 'failed', message });
+    }
   }
 
   async #open(local: TargetContext): Promise<void> {
@@ -451,6 +472,14 @@ export class Importer implements InstanceComponent {
     });
     const result = await forceCutover(context);
     this.#options.log.warn('Opening the import without its source', { missing: result.missing });
+    await this.#awaitOpening(order, result, signal);
+  }
+
+  async #awaitOpening(
+    order: CutoverOrder,
+    result: Pick<ImportReport, 'missing' | 'drainedLsn'>,
+    signal: AbortSignal,
+  ): Promise<void> {
     while (this.#order?.kind !== 'finish') {
       this.#publish(order, { state: 'drained', message: 'opening the cluster', ...result });
       await waitUntil(() => this.#order?.kind === 'finish', CLOSED_CHECK_INTERVAL_MS, signal);

@@ -32,6 +32,8 @@ export interface ImportManifest {
   readonly notes: readonly string[];
   /** The columns whose values the source's major version computed differently. */
   readonly outdatedColumns?: TruncatedNameList;
+  /** Why a plain import may lack writes. It is removed once a user has accepted that. */
+  readonly sourceChange?: string;
   /** Absent after a plain import. */
   readonly followed?: FollowedSource;
 }

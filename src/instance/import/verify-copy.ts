@@ -23,7 +23,7 @@ export interface VerificationContext extends NewDataDirectoryOptions {
   readonly onNotes: (notes: readonly string[]) => void;
 }
 
-interface SourceChecksums {
+export interface SourceChecksums {
   readonly hash: RowHash;
   readonly expected: ReadonlyMap<string, TableChecksum>;
 }

@@ -1,4 +1,5 @@
 /** Makes the large objects of the copy equal to those on the source. */
+import { createHash } from 'node:crypto';
 import { type SqlSession } from './session';
 
 interface LargeObject {
@@ -27,6 +28,21 @@ select m.oid::text as id, lomowner::regrole::text as owner,
        (select json_agg(distinct ${GRANTEE} collate "C") from aclexplode(nullif(lomacl, '{}')) where grantee <> lomowner) as grantees
   from (select oid, lomowner, lomacl from pg_largeobject_metadata where oid > $1 and oid <= $2
          order by oid limit $3) m order by m.oid`;
+
+/** Covers the IDs and contents of all objects. */
+export async function hashLargeObjects(session: SqlSession): Promise<string> {
+  const hash = createHash('sha1');
+  for (let after: string | undefined = '0'; after !== undefined;) {
+    const objects: readonly LargeObject[] = await session.query(LIST_SQL, [
+      after,
+      LAST_ID,
+      OBJECTS_PER_QUERY,
+    ]);
+    for (const { id, checksum } of objects) hash.update(`${id} ${checksum} `);
+    after = objects.at(-1)?.id;
+  }
+  return hash.digest('hex');
+}
 
 /** Returns the number of objects that differed. */
 export async function syncLargeObjects(source: SqlSession, target: SqlSession): Promise<number> {

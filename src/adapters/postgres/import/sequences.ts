@@ -1,7 +1,12 @@
 /** Sequences are not replicated. The copy's marker records whether a cutover has set them. */
+import { type Exclusions } from '../../../core/import/source';
+import { quoteSqlLiteral } from '../../../core/postgres/declared';
 import { GUARD_OWNER_FUNCTIONS_SQL } from '../owner-functions';
 import { type SqlSession } from './session';
+import { SEQUENCES_SQL } from './sql';
 
+/** A transaction keeps a lock on every sequence that it uses. */
+export const SEQUENCES_PER_QUERY = 500;
 const CURRENT = "token = 'drained'";
 
 /** Lists each sequence with the numeric columns that own it or use it in their default. */
@@ -24,6 +29,28 @@ interface SequenceUse {
   readonly min: string;
   readonly max: string;
   readonly columns: readonly { readonly table: string; readonly column: string }[];
+}
+
+interface SequenceValue {
+  readonly name: string;
+  readonly value: string;
+  readonly is_called: boolean;
+}
+
+export async function readSequences(
+  source: SqlSession,
+  excluded: Exclusions,
+): Promise<readonly SequenceValue[]> {
+  const reads = (await source.query<{ name: string }>(SEQUENCES_SQL, [excluded])).map(
+    ({ name }) =>
+      `select ${quoteSqlLiteral(name)}::text as name, last_value::text as value, is_called from ${name}`,
+  );
+  const values: SequenceValue[] = [];
+  while (reads.length > 0) {
+    const sql = reads.splice(0, SEQUENCES_PER_QUERY).join(' union all ');
+    values.push(...(await source.query<SequenceValue>(sql)));
+  }
+  return values;
 }
 
 /** Moves each sequence past the values in its columns, and returns those that have no column. */
