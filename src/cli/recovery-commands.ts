@@ -129,6 +129,7 @@ export function createRestoreCommands(
         '--no-owner',
         "for a file: give all objects to the database's owner, and omit privileges",
       )
+      .option('--accept-data-loss', 'load even if rows would be omitted')
       .option('--yes', 'do not ask for confirmation')
       .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 86_400)
       .option('--cancel', 'cancel the running load')
@@ -196,6 +197,7 @@ export const createDumpCommand = (
         ...RECOVERY_TARGET_OPTIONS,
       ]),
     )
+    .option('--accept-data-loss', 'dump even if rows would be omitted')
     .option('--wait <SECONDS>', 'how long to wait for the copy', parseSecondsOption, 86_400)
     .action(async (cluster: string, options: DumpOptions) => {
       setExitCode(await lazyCommands.dump().run(ports, cluster, options));

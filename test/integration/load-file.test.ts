@@ -138,6 +138,13 @@ describe('loading a file', function () {
     expect(await target.sql('table t', 'app')).to.equal('Müller');
   });
 
+  it('omits the contents of template1 only if the loss is accepted', async () => {
+    const file = Buffer.from('create table t as select 1;\n\\connect template1\ncreate table u as select 2;');
+    expect(await load(file)).to.include('contents in template1');
+    expect(await load(file, { acceptsDataLoss: true })).to.equal('app');
+    expect(await target.sql('table t', 'app')).to.equal('1');
+  });
+
   it('marks new roles until the swap', async () => {
     const listMarked = (): Promise<string> =>
       target.sql(`select name from (${MARKED_ROLES_SQL}) m`);

@@ -54,6 +54,7 @@ describe('a streamed dump', function () {
       `create schema s; create table s.t (v text) partition by list (v);
        create table s."Part 1" partition of s.t default; insert into s.t values ('in a partition');
        create schema history; create table history.old partition of s.t for values in ('old');
+       insert into s.t values ('old');
        create table t as select 'in public' v;
        create table large as select repeat('x', 1000) from generate_series(1, 30000)`,
       { database: 'shop' },
@@ -68,24 +69,37 @@ describe('a streamed dump', function () {
     expect(text).to.include('in a partition').and.not.include('in public');
   });
 
-  it('warns about rows that are stored outside the named schemas', async () => {
-    expect((await read(dump({ schemas: ['s'] }))).warnings).to.deep.equal([
-      'warning: the dump omits the rows of s.t that are stored in schema history. To include them, dump the whole database',
-    ]);
-    for (const schemas of [['s', 'history'], ['public']]) {
-      expect((await read(dump({ schemas }))).warnings).to.deep.equal([]);
+  async function expectRefusal(fields: Partial<StreamedDumpRequest>, words: string): Promise<void> {
+    const { text, error } = await read(dump(fields));
+    expect(error).to.include(words);
+    expect(text).to.equal('');
+    const accepted = await read(dump({ ...fields, acceptsDataLoss: true }));
+    expect(accepted.error).to.equal(null);
+    expect(accepted.text).to.include('database dump complete');
+  }
+
+  it('refuses to omit rows that are stored outside the named schemas', async () => {
+    await expectRefusal({ schemas: ['s'] }, 'partitions in other schemas (s.t in history)');
+    for (const fields of [{ schemas: ['s', 'history'] }, { tables: ['s.t'] }]) {
+      expect((await read(dump(fields))).text).to.match(/^old$/m);
     }
   });
 
-  it('warns about a named table that has the chunks of a hypertable', async () => {
+  it('refuses to omit compressed rows, large objects, and the unlogged rows of a preview', async () => {
+    const app = { database: 'app' };
     await sql(
       `create schema metrics; create table metrics.m (v text); create schema _timescaledb_internal;
-       create table _timescaledb_internal._hyper_1_1_chunk () inherits (metrics.m)`,
-      { database: 'app' },
+       create table _timescaledb_internal._hyper_1_1_chunk () inherits (metrics.m);
+       create table files as select lo_from_bytea(0, 'file') as id;
+       create unlogged table cache as select 'cached' v; create table plain as select 'logged' v`,
+      app,
     );
-    const { warnings } = await read(dump({ database: 'app', tables: ['metrics.m'] }));
-    expect(warnings.join()).to.include('compressed rows of hypertable metrics.m');
-    expect((await read(dump({ tables: ['s.t'] }))).warnings).to.deep.equal([]);
+    await expectRefusal({ ...app, tables: ['metrics.m'] }, 'hypertables (metrics.m)');
+    await expectRefusal({ ...app, schemas: ['metrics', '_timescaledb_internal'] }, 'hypertables');
+    await expectRefusal({ ...app, tables: ['files'] }, 'large objects');
+    await expectRefusal({ ...app, preview: 'p1' }, 'unlogged tables (public.cache)');
+    expect((await read(dump({ ...app, preview: 'p1', tables: ['plain'] }))).text).to.match(/^logged$/m);
+    expect((await read(dump(app))).text).to.match(/^cached$/m).and.include('x66696c65');
   });
 
   it('fails if one of the tables does not exist', async () => {

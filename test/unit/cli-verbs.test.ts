@@ -657,7 +657,7 @@ describe('commands', () => {
   describe('load', () => {
     const id = '20261121T050000Z';
     const holding = (method: 'base' | 'dump', server: string): ClusterSnapshot =>
-      withReport(pair, server, { backups: [{ ...DUMP, id, method }] });
+      withReport(pair, server, { backups: [{ ...DUMP, id, method, omittedUnlogged: [] }] });
     const ended = (problem: string | null): Partial<World> =>
       becomes(({ load }) =>
         load === null
@@ -681,17 +681,21 @@ describe('commands', () => {
         id: `20261122T05${10 + n}00Z`,
       }));
       const ran = await type(
-        `load orders ${id} --yes`,
+        `load orders ${id} --yes --accept-data-loss`,
         withReport(pair, 'pg1', { backups }),
         ended(null),
       );
       expect(ran.text).to.include(`Loaded database app from backup ${id} on pg1.`);
     });
 
-    it('warns about omitted unlogged data, even with --yes', async () => {
+    it('refuses to omit unlogged data unless the loss is accepted', async () => {
       const load = async (dump: Partial<BackupSummary>): Promise<string> => {
         const snapshot = withReport(pair, 'pg1', { backups: [{ ...DUMP, id, ...dump }] });
-        return (await type(`load orders ${id} --replace --yes`, snapshot, ended(null))).text;
+        const command = `load orders ${id} --replace --yes`;
+        const { code, text, state } = await type(command, snapshot, ended(null));
+        expect([code, state.lastLoad?.problem]).to.deep.equal(text.includes('unlogged') ? [1, undefined] : [0, null]);
+        expect((await type(`${command} --accept-data-loss`, snapshot, ended(null))).code).to.equal(0);
+        return text;
       };
       const omitted = { database: 'app', count: 1, names: ['public.u'] };
       expect(await load({ omittedUnlogged: [omitted] })).to.match(/public\.u.*will be lost/s);

@@ -25,6 +25,7 @@ export interface DumpOptions extends RestorePreviewCommandOptions {
   readonly output?: string;
   readonly transaction?: boolean;
   readonly preview?: boolean;
+  readonly acceptDataLoss?: boolean;
 }
 
 /** These are treated like Ctrl-C, so that the preview and the partial file are removed. */
@@ -73,6 +74,7 @@ export async function run(
 async function* inTransaction(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   let start = '\\set ON_ERROR_STOP on\nBEGIN;\n';
   for await (const chunk of chunks) {
+    if (chunk.length === 0) continue;
     if (start !== '') yield Buffer.from(start);
     start = '';
     yield chunk;
@@ -140,9 +142,10 @@ async function* dump(
     schema: schemas = [],
     table: tables = [],
     format,
+    acceptDataLoss: acceptsDataLoss = false,
   } = options;
   const { server, id } = chooseSource(state, options.preview === true);
-  const request = { database, schemas, tables, format, preview: previewId ?? id };
+  const request = { database, schemas, tables, format, preview: previewId ?? id, acceptsDataLoss };
   try {
     yield* readDump(ports, { cluster, uid: state.uid, server, dump: request });
   } catch (error) {

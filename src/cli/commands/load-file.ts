@@ -55,6 +55,7 @@ export async function loadLocalFile(
           database,
           replace,
           keepsOwners,
+          acceptsDataLoss: options.acceptDataLoss === true,
           owner: postgres.owner,
           note: ports.output.note,
           onOutdatedColumns: (names) => outdated.push(...names),

@@ -5,6 +5,7 @@ export interface LoadDumpOptions {
   readonly replace?: boolean;
   /** False with `--no-owner`. */
   readonly owner?: boolean;
+  readonly acceptDataLoss?: boolean;
   readonly cancel?: boolean;
   readonly undo?: boolean;
   readonly discardPrevious?: boolean;

@@ -49,6 +49,9 @@ export async function run(
   assertNoSubscriptions(spec, database);
   const replace = options.replace ?? false;
   const unloggedLoss = describeUnloggedDataLoss(dump, { database, replace });
+  if (unloggedLoss !== null && options.acceptDataLoss !== true) {
+    throw createCommandError('LoadFailed', `${unloggedLoss} To load it anyway, add --accept-data-loss.`);
+  }
   if (unloggedLoss !== null) ports.output.note(`Warning: ${unloggedLoss}`);
   if (options.yes !== true) {
     const loss = replace

@@ -99,10 +99,13 @@ async function chooseTargets(
   databases: ReadonlyMap<string, string>,
   initial: string,
   staging: Staging,
-  { database, isDatabaseChosen, note }: LoadFileOptions,
+  { database, isDatabaseChosen, acceptsDataLoss, note }: LoadFileOptions,
 ): Promise<ReadonlyMap<string, string>> {
   const template = databases.get('template1');
   if (template !== undefined && !(await staging.isEmpty(template))) {
+    if (acceptsDataLoss !== true) {
+      throw createLoadError('it has contents in template1, which cannot be loaded; to omit them, add --accept-data-loss');
+    }
     note('The contents of template1 were not loaded.');
   }
   const named = [...databases].filter(([name]) => name !== 'template1');

@@ -16,6 +16,8 @@ export interface LoadFileOptions extends StagingOptions {
   /** Whether the user chose `database`, which then also renames a file's only database. */
   readonly isDatabaseChosen: boolean;
   readonly keepsOwners: boolean;
+  /** Whether the contents of template1 may be omitted. */
+  readonly acceptsDataLoss?: boolean;
   readonly allowsSuperusers: boolean;
   /** The databases whose locale is declared in the cluster file. */
   readonly fixedLocales?: readonly string[];

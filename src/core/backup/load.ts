@@ -34,7 +34,7 @@ export const describeDumpLoad = ({
   `database ${database} from backup ${backup}`;
 
 /**
- * Returns a warning that unlogged table data may be missing from the dump, or null if the dump is
+ * Explains that unlogged table data may be missing from the dump. Returns null if the dump is
  * known to be complete.
  */
 export function describeUnloggedDataLoss(
@@ -43,7 +43,7 @@ export function describeUnloggedDataLoss(
 ): string | null {
   const effect = replace ? 'their current contents will be lost' : 'they will be empty';
   if (omittedUnlogged === undefined) {
-    return `Dump ${id} does not record whether it contains unlogged data. If it was taken on a standby, it has no rows for unlogged tables, and ${effect}.`;
+    return `Could not determine whether dump ${id} contains unlogged data. If it was taken on a standby, it has no rows for unlogged tables, and ${effect}.`;
   }
   const omitted = omittedUnlogged.find((each) => each.database === database);
   return omitted === undefined

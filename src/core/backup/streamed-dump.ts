@@ -13,6 +13,8 @@ export interface StreamedDumpRequest {
   readonly tables: readonly string[];
   /** The ID of the preview to dump, or null for the running server. */
   readonly preview: string | null;
+  /** Whether to dump even if rows would be omitted. */
+  readonly acceptsDataLoss?: boolean;
 }
 
 /** Ends every dump, in the frame type that Docker uses for standard error. */

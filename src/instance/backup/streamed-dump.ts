@@ -16,7 +16,8 @@ import {
   type StreamedDumpRequest,
   type StreamedDumpResult,
 } from '../../core/backup/streamed-dump';
-import { errorMessage } from '../../core/errors';
+import { buildOmissionRisksSql, describeOmittedRows, type OmissionRisk } from '../../core/backup/omitted-rows';
+import { errorMessage, OperatingError } from '../../core/errors';
 
 const MAX_WARNINGS = 50;
 
@@ -71,14 +72,10 @@ async function runDump(
   const version = await detectPostgresMajorVersion(binDirectory);
   const selection = buildStreamedDumpArguments(request, version);
   const isPartial = request.schemas.length + request.tables.length > 0;
-  if (isPartial) {
-    for (const warning of await describeOmittedRows(request, selection, options)) {
-      onLine(warning);
-    }
-  }
   const needsChildren = version < TABLE_AND_CHILDREN_SINCE && request.tables.length > 0;
   const children = needsChildren ? await listChildTables(selection, options) : [];
   const all = [...selection, ...children.map((name) => `--table=${name}`)];
+  if (request.acceptsDataLoss !== true) await assertNoOmittedRows(request, isPartial ? all : null, options);
   const dump = {
     address: { ...address, database: request.database },
     signal,
@@ -136,41 +133,16 @@ async function listChildTables(
   return await queryList<string>(query, options);
 }
 
-const CHILDREN_IN_OTHER_SCHEMAS_SQL = `select coalesce(json_agg(pair), '[]') from (
-  select p.oid::text as parent, min(c.oid)::text as child,
-         p.oid::regclass::text as name, c.relnamespace::regnamespace::text as schema
-    from pg_inherits join pg_class p on p.oid = inhparent join pg_class c on c.oid = inhrelid
-   where c.relnamespace <> p.relnamespace and c.relkind in ('r', 'p') and c.relpersistence <> 't'
-   group by p.oid, c.relnamespace) pair`;
-
-/**
- * `--schema` silently omits the partitions in other schemas, such as all chunks of a hypertable. `--table`
- * includes the chunks, but not the tables that hold their compressed rows.
- */
-async function describeOmittedRows(
-  { tables }: StreamedDumpRequest,
-  selection: readonly string[],
+/** `selection` is null for a whole database. */
+async function assertNoOmittedRows(
+  { preview }: StreamedDumpRequest,
+  selection: readonly string[] | null,
   options: ClientProgramOptions,
-): Promise<readonly string[]> {
-  const pairs = await queryList<Record<'parent' | 'child' | 'name' | 'schema', string>>(
-    CHILDREN_IN_OTHER_SCHEMAS_SQL,
-    options,
-  );
-  const selected = new Set(pairs.length === 0 ? [] : await listSelectedOids(selection, options));
-  if (tables.length > 0) {
-    return pairs
-      .filter(({ parent, schema }) => selected.has(parent) && schema === '_timescaledb_internal')
-      .map(
-        ({ name }) =>
-          `warning: the dump omits the metadata and any compressed rows of hypertable ${name}. To include them, dump the whole database`,
-      );
-  }
-  return pairs
-    .filter(({ parent, child }) => selected.has(parent) && !selected.has(child))
-    .map(
-      ({ name, schema }) =>
-        `warning: the dump omits the rows of ${name} that are stored in schema ${schema}. To include them, dump the whole database`,
-    );
+): Promise<void> {
+  const risks = await queryList<OmissionRisk>(buildOmissionRisksSql(preview !== null), options);
+  const selected = selection === null || risks.length === 0 ? null : await listSelectedOids(selection, options);
+  const message = describeOmittedRows(risks, selected);
+  if (message !== null) throw new OperatingError('refused', 'DumpFailed', message);
 }
 
 async function queryList<Row>(
