@@ -79,6 +79,18 @@ describe('an import on a real Swarm', function () {
     await deployment.mustPgswarm('delete', CLUSTER, '--volumes', '--yes');
   });
 
+  it('stays closed without follow, until the loss of the writes is accepted', async () => {
+    const text = readFileSync(FILE, 'utf8').replace(/^( +follow:) true/m, '$1 false');
+    const refused = await deployment.pgswarm('apply', '-f', deployment.file('plain.yaml', text), '--wait=300');
+    expect(refused.stderr).to.include('the source was written to during the copy');
+    expect(await queryOnce(uri(5462), 'select 1').catch(String)).to.include('pg_hba.conf rejects');
+    await deployment.mustPgswarm('cutover', CLUSTER, '--accept-data-loss', '--yes');
+    await eventually(async () =>
+      expect(await queryOnce(uri(5462), 'select count(*) > 0 as found from orders')).to.deep.equal([{ found: true }]),
+    );
+    await deployment.mustPgswarm('delete', CLUSTER, '--volumes', '--yes');
+  });
+
   it('keeps following after a switchover, and loses no write in the cutover', async () => {
     expect(
       await deployment.mustPgswarm('apply', '-f', writeImportFile(deployment), '--wait=300'),

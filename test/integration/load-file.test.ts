@@ -139,7 +139,9 @@ describe('loading a file', function () {
   });
 
   it('omits the contents of template1 only if the loss is accepted', async () => {
-    const file = Buffer.from('create table t as select 1;\n\\connect template1\ncreate table u as select 2;');
+    const file = Buffer.from(
+      'create table t as select 1;\n\\connect template1\ncreate table u as select 2;',
+    );
     expect(await load(file)).to.include('contents in template1');
     expect(await load(file, { acceptsDataLoss: true })).to.equal('app');
     expect(await target.sql('table t', 'app')).to.equal('1');

@@ -98,8 +98,12 @@ describe('a streamed dump', function () {
     await expectRefusal({ ...app, schemas: ['metrics', '_timescaledb_internal'] }, 'hypertables');
     await expectRefusal({ ...app, tables: ['files'] }, 'large objects');
     await expectRefusal({ ...app, preview: 'p1' }, 'unlogged tables (public.cache)');
-    expect((await read(dump({ ...app, preview: 'p1', tables: ['plain'] }))).text).to.match(/^logged$/m);
-    expect((await read(dump(app))).text).to.match(/^cached$/m).and.include('x66696c65');
+    expect((await read(dump({ ...app, preview: 'p1', tables: ['plain'] }))).text).to.match(
+      /^logged$/m,
+    );
+    expect((await read(dump(app))).text)
+      .to.match(/^cached$/m)
+      .and.include('x66696c65');
   });
 
   it('fails if one of the tables does not exist', async () => {

@@ -693,8 +693,12 @@ describe('commands', () => {
         const snapshot = withReport(pair, 'pg1', { backups: [{ ...DUMP, id, ...dump }] });
         const command = `load orders ${id} --replace --yes`;
         const { code, text, state } = await type(command, snapshot, ended(null));
-        expect([code, state.lastLoad?.problem]).to.deep.equal(text.includes('unlogged') ? [1, undefined] : [0, null]);
-        expect((await type(`${command} --accept-data-loss`, snapshot, ended(null))).code).to.equal(0);
+        expect([code, state.lastLoad?.problem]).to.deep.equal(
+          text.includes('unlogged') ? [1, undefined] : [0, null],
+        );
+        expect((await type(`${command} --accept-data-loss`, snapshot, ended(null))).code).to.equal(
+          0,
+        );
         return text;
       };
       const omitted = { database: 'app', count: 1, names: ['public.u'] };

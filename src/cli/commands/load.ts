@@ -50,7 +50,10 @@ export async function run(
   const replace = options.replace ?? false;
   const unloggedLoss = describeUnloggedDataLoss(dump, { database, replace });
   if (unloggedLoss !== null && options.acceptDataLoss !== true) {
-    throw createCommandError('LoadFailed', `${unloggedLoss} To load it anyway, add --accept-data-loss.`);
+    throw createCommandError(
+      'LoadFailed',
+      `${unloggedLoss} To load it anyway, add --accept-data-loss.`,
+    );
   }
   if (unloggedLoss !== null) ports.output.note(`Warning: ${unloggedLoss}`);
   if (options.yes !== true) {

@@ -104,7 +104,9 @@ async function chooseTargets(
   const template = databases.get('template1');
   if (template !== undefined && !(await staging.isEmpty(template))) {
     if (acceptsDataLoss !== true) {
-      throw createLoadError('it has contents in template1, which cannot be loaded; to omit them, add --accept-data-loss');
+      throw createLoadError(
+        'it has contents in template1, which cannot be loaded; to omit them, add --accept-data-loss',
+      );
     }
     note('The contents of template1 were not loaded.');
   }

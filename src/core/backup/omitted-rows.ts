@@ -51,7 +51,9 @@ export function describeOmittedRows(
   const omissions = Object.entries(OMISSIONS).flatMap(([wanted, describe]) => {
     const names = omitted
       .filter(({ kind }) => kind === wanted)
-      .map(({ kind, name, schema }) => (kind === 'partition' ? `${name} in ${schema ?? ''}` : name));
+      .map(({ kind, name, schema }) =>
+        kind === 'partition' ? `${name} in ${schema ?? ''}` : name,
+      );
     const list = formatNameList({ count: names.length, names: names.slice(0, MAX_LISTED_NAMES) });
     return names.length === 0 ? [] : [describe(list)];
   });

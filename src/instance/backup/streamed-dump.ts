@@ -16,7 +16,11 @@ import {
   type StreamedDumpRequest,
   type StreamedDumpResult,
 } from '../../core/backup/streamed-dump';
-import { buildOmissionRisksSql, describeOmittedRows, type OmissionRisk } from '../../core/backup/omitted-rows';
+import {
+  buildOmissionRisksSql,
+  describeOmittedRows,
+  type OmissionRisk,
+} from '../../core/backup/omitted-rows';
 import { errorMessage, OperatingError } from '../../core/errors';
 
 const MAX_WARNINGS = 50;
@@ -75,7 +79,8 @@ async function runDump(
   const needsChildren = version < TABLE_AND_CHILDREN_SINCE && request.tables.length > 0;
   const children = needsChildren ? await listChildTables(selection, options) : [];
   const all = [...selection, ...children.map((name) => `--table=${name}`)];
-  if (request.acceptsDataLoss !== true) await assertNoOmittedRows(request, isPartial ? all : null, options);
+  if (request.acceptsDataLoss !== true)
+    await assertNoOmittedRows(request, isPartial ? all : null, options);
   const dump = {
     address: { ...address, database: request.database },
     signal,
@@ -140,7 +145,8 @@ async function assertNoOmittedRows(
   options: ClientProgramOptions,
 ): Promise<void> {
   const risks = await queryList<OmissionRisk>(buildOmissionRisksSql(preview !== null), options);
-  const selected = selection === null || risks.length === 0 ? null : await listSelectedOids(selection, options);
+  const selected =
+    selection === null || risks.length === 0 ? null : await listSelectedOids(selection, options);
   const message = describeOmittedRows(risks, selected);
   if (message !== null) throw new OperatingError('refused', 'DumpFailed', message);
 }

@@ -93,6 +93,11 @@ wal_level = logical\nmax_prepared_transactions = 2\nwork_mem = 7MB\nfsync = off\
       });
   }
 
+  /** Needs PostgreSQL 12 or later. */
+  async restartAsStandby(): Promise<void> {
+    await this.#whileStopped(() => writeFileSync(join(this.#directory, 'standby.signal'), ''));
+  }
+
   async #whileStopped(change: () => unknown): Promise<void> {
     await this.stop();
     change();
