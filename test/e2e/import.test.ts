@@ -81,12 +81,19 @@ describe('an import on a real Swarm', function () {
 
   it('stays closed without follow, until the loss of the writes is accepted', async () => {
     const text = readFileSync(FILE, 'utf8').replace(/^( +follow:) true/m, '$1 false');
-    const refused = await deployment.pgswarm('apply', '-f', deployment.file('plain.yaml', text), '--wait=300');
+    const refused = await deployment.pgswarm(
+      'apply',
+      '-f',
+      deployment.file('plain.yaml', text),
+      '--wait=300',
+    );
     expect(refused.stderr).to.include('the source was written to during the copy');
     expect(await queryOnce(uri(5462), 'select 1').catch(String)).to.include('pg_hba.conf rejects');
     await deployment.mustPgswarm('cutover', CLUSTER, '--accept-data-loss', '--yes');
     await eventually(async () =>
-      expect(await queryOnce(uri(5462), 'select count(*) > 0 as found from orders')).to.deep.equal([{ found: true }]),
+      expect(await queryOnce(uri(5462), 'select count(*) > 0 as found from orders')).to.deep.equal([
+        { found: true },
+      ]),
     );
     await deployment.mustPgswarm('delete', CLUSTER, '--volumes', '--yes');
   });

@@ -439,12 +439,20 @@ describe('an import', function () {
   it('opens a copy of an idle standby, unless the standby lacks unlogged rows', async () => {
     const standby = await ImportSource.start(join(root, 'standby'), binDirectory!);
     try {
-      for (const [name, kind] of [['shop', ''], ['cache', 'unlogged']]) {
+      for (const [name, kind] of [
+        ['shop', ''],
+        ['cache', 'unlogged'],
+      ]) {
         await standby.sql(`create database ${name}`);
-        await standby.sql(`create ${kind} table t (n serial); insert into t default values; checkpoint`, name);
+        await standby.sql(
+          `create ${kind} table t (n serial); insert into t default values; checkpoint`,
+          name,
+        );
       }
       await standby.restartAsStandby();
-      expect(await server.copy(standby.uri('admin'))).to.include('no rows of unlogged tables (public.t)');
+      expect(await server.copy(standby.uri('admin'))).to.include(
+        'no rows of unlogged tables (public.t)',
+      );
       expect(await server.copy(standby.uri('admin'), { databases: ['shop'] })).to.equal('copied');
       const { state, message } = await server.order({ kind: 'follow' }, ['complete', 'failed']);
       expect(state, message).to.equal('complete');

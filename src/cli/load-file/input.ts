@@ -48,7 +48,7 @@ const OTHER_COMPRESSION: Readonly<Record<string, RegExp>> = {
   bzip2: /^425a683.314159/,
   lz4: /^04224d18/,
 };
-/** pg_dump never writes a byte order mark. A script that a person wrote can have that of UTF-8. */
+/** pg_dump never writes a byte order mark. A handwritten UTF-8 script may have one. */
 const REENCODED =
   /^(\xff\xfe|\xfe\xff|\xef\xbb\xbf(PGDMP|[^]*-- PostgreSQL database (cluster )?dump))/;
 

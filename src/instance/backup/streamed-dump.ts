@@ -80,7 +80,7 @@ async function runDump(
   const children = needsChildren ? await listChildTables(selection, options) : [];
   const all = [...selection, ...children.map((name) => `--table=${name}`)];
   if (request.acceptsDataLoss !== true)
-    await assertNoOmittedRows(request, isPartial ? all : null, options);
+    {await assertNoOmittedRows(request, isPartial ? all : null, options);}
   const dump = {
     address: { ...address, database: request.database },
     signal,

@@ -153,7 +153,7 @@ async function describeSourceChange(
         async (sessions) => await findSourceChanges(context, sessions, snapshot),
       );
       if (changes.length > 0)
-        return `${written} (database ${snapshot.database.name}: ${listSome(changes)})`;
+        {return `${written} (database ${snapshot.database.name}: ${listSome(changes)})`;}
     }
     const isSame = listGlobals(await inspect(options)) === listGlobals(source);
     return isSame ? null : `${written} (its roles or its list of databases)`;
