@@ -148,7 +148,7 @@ async function assertNoOmittedRows(
   const selected =
     selection === null || risks.length === 0 ? null : await listSelectedOids(selection, options);
   const message = describeOmittedRows(risks, selected);
-  if (message !== null) throw new OperatingError('refused', 'DumpFailed', message);
+  if (message !== null) throw new OperatingError('refused', 'ProgramFailed', message);
 }
 
 async function queryList<Row>(
