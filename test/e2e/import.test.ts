@@ -1,6 +1,6 @@
 /** Imports a PostgreSQL service that is being written to, with the commands of the manual. */
 import { execFileSync } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { expect } from 'chai';
 import { productImage } from '../lab/images';
 import { eventually } from '../support/eventually';
@@ -80,7 +80,10 @@ describe('an import on a real Swarm', function () {
   });
 
   it('stays closed without follow, until the loss of the writes is accepted', async () => {
-    const text = readFileSync(FILE, 'utf8').replace(/^( +follow:) true/m, '$1 false');
+    const text = readFileSync(writeImportFile(deployment), 'utf8').replace(
+      /^( +follow:) true/m,
+      '$1 false',
+    );
     const refused = await deployment.pgswarm(
       'apply',
       '-f',
