@@ -90,6 +90,12 @@ export function decodeDocument(bytes: Buffer | null, path: string): DecodedDocum
   return { document: undefined, findings: [finding], text };
 }
 
+/** Whether the file contains `text`, even if it is not valid in its encoding. */
+export function containsText(bytes: Buffer, text: string): boolean {
+  const encoding = detectEncoding(bytes);
+  return (encoding === 'utf-8' ? bytes : new TextDecoder(encoding).decode(bytes)).includes(text);
+}
+
 function decode(bytes: Buffer, encoding: Encoding): string | null {
   try {
     return new TextDecoder(encoding, { fatal: true, ignoreBOM: true }).decode(bytes);

@@ -3,7 +3,7 @@ import { setImmediate as others } from 'node:timers/promises';
 import { OperatingError } from '../../core/errors';
 import { type GitFile } from '../../core/git/follow';
 import { createFieldError, type ValidationFinding } from '../../core/spec/findings';
-import { decodeDocument } from '../files/documents';
+import { containsText, decodeDocument } from '../files/documents';
 import { LINK_MODE, type GitRepository, type GitTreeEntry } from './repository';
 
 /** A parsed pgswarm file. */
@@ -78,7 +78,7 @@ export class GitFileCache {
     await this.#repository.read(
       blobs,
       (blob, content) => {
-        const isOurs = content !== null && MARKERS.some((mark) => content.includes(mark));
+        const isOurs = content !== null && MARKERS.some((mark) => containsText(content, mark));
         if (!isOurs && !forced.has(blob)) return;
         bytes += content?.length ?? 0;
         if (bytes <= TEXT_BYTES_MAX) marked.set(blob, content);
@@ -136,7 +136,7 @@ function parseContent(
 
 /** Whether the file belongs to a different tool. Crunchy's operator uses the same `kind`. */
 function isForeign(document: unknown, content: Buffer | null): boolean {
-  if (document === undefined) return content?.includes('pgswarm.dev/') === false;
+  if (document === undefined) return content !== null && !containsText(content, 'pgswarm.dev/');
   const { apiVersion, kind } = (document ?? {}) as Record<string, unknown>;
   return typeof apiVersion === 'string'
     ? !apiVersion.includes('pgswarm')
