@@ -209,11 +209,11 @@ const addInstallOptions = (install: Command): Command =>
     .option('--no-watch', 'stop watching the directory')
     .option(
       '--allow-images <PATTERNS>',
-      'images allowed in cluster files from Git or the watched directory',
+      "images allowed in cluster files from Git or the watched directory; default: those in the repository of the operator's image",
     )
     .option(
       '--allow-sources <PATTERNS>',
-      'restore source volumes, volume drivers (driver:NAME) and shared storage paths (path:DIR) allowed in cluster files from Git or the watched directory',
+      'restore and off-site volumes, clusters from other sources (cluster:NAME), volume drivers (driver:NAME) and shared storage paths (path:DIR) allowed in cluster files from Git or the watched directory',
     )
     .option(
       '--allow-secrets <PATTERNS>',

@@ -28,6 +28,7 @@ import {
 import { type CancelledRequest } from './operations/kinds';
 import { type ConfirmedLsns, type WalPosition } from './replication/types';
 import {
+  type FileSource,
   type DelayedStandbySpec,
   type SyncReplicationSpec,
   type Spec,
@@ -598,6 +599,8 @@ export interface ClusterIdentity extends UpgradeMemory, Pick<SpecRecord, 'former
   readonly uid: string;
   readonly systemIdentifier: string | null;
   readonly logins?: LoginRotations;
+  /** The sources that managed the cluster, and whose files may therefore start it again. */
+  readonly fileSources?: readonly FileSource[];
   /** The data volumes at the time of the deletion. A recovery file omits them, because it gets old. */
   readonly lastVolumes?: readonly (ServerWithStorage & { readonly volumeId: string })[];
   /**

@@ -225,7 +225,16 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
   });
   const { allowed } = environment;
   const images = new ImageClient(docker, new AbortController().signal);
-  const surroundings = { store, swarm, images, operator, log, clock, allowed };
+  const surroundings = {
+    store,
+    swarm,
+    images,
+    operator,
+    log,
+    clock,
+    allowed,
+    operatorImage: image,
+  };
   const directoryWatcher = watchSpecDirectory(environment.watch, surroundings);
   const run = join(dirname(OPERATOR_SOCKET), 'git');
   const folders = { cache: environment.gitCache, run };

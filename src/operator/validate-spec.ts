@@ -3,8 +3,12 @@ import { validateDocument, type ValidationResult } from '../adapters/files/docum
 import { type ImageClient } from '../adapters/swarm/images';
 import { NO_CLUSTER_LABEL_VALUE } from '../core/names';
 import { type Store, type Swarm } from '../core/ports';
+import { identityRecordName } from '../core/recovery/identity';
 import { type SpecAllowlists } from '../core/spec/allowlists';
+import { divideClusters, type SourceClusters } from '../core/spec/file-sources';
 import { checkImageVersion } from '../core/spec/image-version';
+import { type FileSource, type SpecRecord } from '../core/spec/spec';
+import { type ClusterIdentity } from '../core/state';
 import { listExistingClusters, readFormerDefaults } from './accept-spec';
 
 export interface ValidationPorts {
@@ -12,13 +16,16 @@ export interface ValidationPorts {
   readonly swarm: Pick<Swarm, 'observe'>;
   readonly images: Pick<ImageClient, 'find'>;
   readonly allowed: SpecAllowlists;
+  readonly operatorImage: string;
 }
 
 export async function validateSubmittedDocument(
   document: unknown,
-  { store, swarm, images, allowed }: ValidationPorts,
+  source: FileSource,
+  { store, swarm, images, allowed: lists, operatorImage }: ValidationPorts,
 ): Promise<ValidationResult> {
   const others = await listExistingClusters(store);
+  const allowed = { ...lists, operatorImage, ...(await readSourceClusters(store, source)) };
   const formerDefaults = await readFormerDefaults(store);
   const context = { ...(await swarm.observe(NO_CLUSTER_LABEL_VALUE)), allowed, formerDefaults };
   const result = validateDocument(document, others, context);
@@ -28,4 +35,18 @@ export async function validateSubmittedDocument(
   const { environment = [] } = (await images.find(spec.image)) ?? {};
   const finding = checkImageVersion(environment, spec, dataVersion);
   return finding === null ? result : { spec: null, document, findings: [finding] };
+}
+
+async function readSourceClusters(store: Store, source: FileSource): Promise<SourceClusters> {
+  const records = (await store.list()).filter(({ value }) => value !== null);
+  const specs = records.flatMap(({ name, value }) =>
+    name.endsWith('.spec') ? [value as SpecRecord] : [],
+  );
+  const identities = records.flatMap(({ name, value }) => {
+    const [, cluster = ''] = name.split('.');
+    return name === identityRecordName(cluster)
+      ? [[cluster, value as ClusterIdentity] as const]
+      : [];
+  });
+  return divideClusters(source, specs, new Map(identities));
 }

@@ -7,7 +7,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Browser, type Page } from 'puppeteer-core';
 import { readDocument } from '../../src/adapters/files/documents';
-import { checkAllowlists, parseAllowlists } from '../../src/core/spec/allowlists';
+import { checkAllowlists } from '../../src/core/spec/allowlists';
+import { restrictions } from '../support/restrictions';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
 import { findChromium, openBrowser, serveWebUi, stopServing, TOKEN } from '../page/browser';
 import { detail, overviewOf } from '../page/sample';
@@ -71,7 +72,7 @@ async function measureInputs(folder: string): Promise<void> {
   await compare('refuse a 10 MB cluster file', refuse, 'read the file', read);
 
   const match = (images: string): Measure =>
-    timed(() => checkAllowlists({ image: 'a'.repeat(100_000) }, parseAllowlists({ images }, [])));
+    timed(() => checkAllowlists({ image: 'a'.repeat(100_000) }, restrictions({ images })));
   await compare('match 5,000 wildcards', match(`${'a*'.repeat(5000)}b`), 'match one', match('a*b'));
 }
 

@@ -75,6 +75,7 @@ export const DOCUMENTED_COMMANDS: Readonly<Record<string, readonly string[]>> = 
     'pgswarm install --no-page --metrics-port off',
     'pgswarm install --page',
     'pgswarm install --revoke-page-links',
+    'pgswarm install --allow-sources cluster:orders',
     'pgswarm install',
   ],
   'the root key': [

@@ -330,6 +330,11 @@ describe('syncing with a Git repository', () => {
     await world.failOver('pg1', 'pg2');
     jane.write('orders.yaml', file('pg1', ADOPT)).push('Begin');
     world.follow();
+    await world.untilRefused(/does not belong.*--allow-sources 'cluster:orders'/s);
+    expect((await world.spec())?.source).to.deep.equal(source);
+    world.close();
+    world.allowedSources = 'cluster:orders';
+    world.follow();
     await world.until(async () => (await world.spec())?.spec.primary === 'pg2');
   });
 
@@ -391,6 +396,23 @@ describe('syncing with a Git repository', () => {
     jane.remove('orders.yaml').push('Move everything elsewhere');
     await world.untilTroubled('PathEmpty');
     expect((await world.spec())?.deletion).to.equal(null);
+  });
+
+  it('applies a UTF-16 file, and reports one that is invalid', async () => {
+    const utf16 = (text: string): Buffer => Buffer.from(`\ufeff${text}`, 'utf16le');
+    const id = jane
+      .write('orders.yaml', utf16(file('pg1')))
+      .write('shop.yaml', utf16(other('shop', 1)).swap16())
+      .write('broken.yaml', utf16(`${other('blog', 2)}[`))
+      .write('unrelated.yaml', utf16('a: 1'))
+      .push('Begin');
+    world.follow();
+    expect(await world.untilPolled(id)).to.have.members([
+      'broken.yaml',
+      'orders.yaml',
+      'shop.yaml',
+    ]);
+    expect((await world.spec())?.spec.primary).to.equal('pg1');
   });
 
   it('reports binary files and duplicate declarations', async () => {
@@ -540,6 +562,7 @@ describe('syncing with a Git repository', () => {
 
 /** Simulates an operator leader with a store, and captures the problems that it reports. */
 class World {
+  allowedSources = '';
   readonly store = new MemoryStore();
   readonly troubles = new Map<string, GitSourceProblem | null>();
   readonly refusals = new Map<string, string | null>();
@@ -602,7 +625,8 @@ class World {
         },
         log: this.log,
         clock: { now: () => new Date() },
-        allowed: parseAllowlists({ images: undefined, sources: undefined }, []),
+        allowed: parseAllowlists({ sources: this.allowedSources }, []),
+        operatorImage: 'pgswarm:dev',
         folders: { cache: join(own, 'cache'), run: join(own, 'run') },
       },
     );

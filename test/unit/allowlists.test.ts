@@ -1,38 +1,54 @@
 import { expect } from 'chai';
-import { checkAllowlists, parseAllowlists } from '../../src/core/spec/allowlists';
+import { checkAllowlists } from '../../src/core/spec/allowlists';
+import { restrictions } from '../support/restrictions';
 import { type SpecDraft } from '../../src/core/spec/draft';
 
 const messages = (spec: SpecDraft, images?: string, sources?: string): readonly string[] =>
-  checkAllowlists(spec, parseAllowlists({ images, sources }, [7780])).map(
+  checkAllowlists(spec, restrictions({ images, sources }, [7780])).map(
     ({ path, hint }) => `${path} → ${hint}`,
   );
 const restoredFrom = (volume: string): SpecDraft => ({ bootstrap: { restore: { volume } } });
 
 describe('allowlists for cluster files from a repository', () => {
-  it('allow any image and any pgswarm archive by default', () => {
-    expect(messages({ image: 'anything:1' })).to.deep.equal([]);
-    expect(messages(restoredFrom('pgswarm.orders.pg1.archive'))).to.deep.equal([]);
-    expect(messages(restoredFrom('pgswarm.orders.pg1.data'))).to.deep.equal([
-      'spec.bootstrap.restore.volume → use a name that matches pgswarm.*.*.archive, or allow this name with: pgswarm install --allow-sources',
-    ]);
+  it("allow only the repository of the operator's image by default", () => {
+    for (const image of ['pgswarm', 'pgswarm:1.0.0-pg18', 'pgswarm:1@sha256:12']) {
+      expect(messages({ image }), image).to.deep.equal([]);
+    }
+    for (const image of ['other:1', 'pgswarm2:1', 'pgswarm/x:1', 'pgswarm:5000/x', 'x/pgswarm']) {
+      expect(messages({ image })).to.deep.equal([
+        `spec.image → allow it with: pgswarm install --allow-images 'pgswarm:*,${image}'`,
+      ]);
+    }
+    expect(messages({ image: 'other:1' }, '*')).to.deep.equal([]);
+    expect(messages({ image: 'pgswarm:1' }, 'other:*')).to.have.length(1);
+  });
+
+  it('allow the volumes that match a pattern', () => {
     expect(messages(restoredFrom('pgswarm.orders.pg1.data'), '', 'copies.*, x')).to.have.length(1);
     expect(messages(restoredFrom('copies.1'), '', 'copies.*, x')).to.deep.equal([]);
   });
 
   it('apply to an archive that is named by its cluster and server', () => {
     const spec = { bootstrap: { restore: { from: 'billing', server: 'pg1' } } };
-    expect(messages(spec)).to.deep.equal([]);
     expect(messages(spec, '', 'pgswarm.billing.*')).to.deep.equal([]);
     expect(messages(spec, '', 'pgswarm.orders.*')).to.deep.equal([
-      'spec.bootstrap.restore.from → use a name that matches pgswarm.orders.*, or allow this name with: pgswarm install --allow-sources',
+      "spec.bootstrap.restore.from → allow it with: pgswarm install --allow-sources 'pgswarm.orders.*,pgswarm.billing.pg1.archive'",
     ]);
+  });
+
+  it('keep quotes and patterns from the file out of the suggested command', () => {
+    for (const path of ["/a';id'", '/a,cluster:orders', '/*']) {
+      expect(messages({ sharedStorage: { path } }, '', 'x')).to.deep.equal([
+        "spec.sharedStorage.path → allow it with: pgswarm install --allow-sources 'x,PATTERN'",
+      ]);
+    }
   });
 
   it('let a cluster keep its shared storage, but not change it', () => {
     const options = { type: 'nfs', device: ':/pg' };
     const own = { cluster: 'orders', subnet: '', sharedStorage: { driver: 'local', options } };
     const count = (sharedStorage: NonNullable<SpecDraft['sharedStorage']>): number =>
-      checkAllowlists({ sharedStorage }, parseAllowlists({}, []), own).length;
+      checkAllowlists({ sharedStorage }, restrictions(), own).length;
     expect(count({ options: { device: ':/pg', type: 'nfs' } })).to.equal(0);
     expect(count({ options: { device: '/etc', type: 'none' } })).to.equal(1);
     expect(count({ path: '/etc' })).to.equal(1);
@@ -57,7 +73,7 @@ describe('allowlists for cluster files from a repository', () => {
     const ask = (secret: string, secrets?: string): number =>
       checkAllowlists(
         { tls: { secret }, roles: [{ name: 'web', passwordSecret: secret }] },
-        parseAllowlists({ secrets }, []),
+        restrictions({ secrets }),
       ).length;
     expect(ask('orders-tls')).to.equal(2);
     expect(ask('orders-tls', 'orders-*')).to.equal(0);

@@ -8,11 +8,8 @@ import { renderHba } from '../../src/core/postgres/hba-file';
 import { extendHbaToSecondLogins } from '../../src/core/postgres/login-hba';
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { buildClusterView } from '../../src/core/build-view';
-import {
-  checkAccessAllowlists,
-  checkAllowlists,
-  parseAllowlists,
-} from '../../src/core/spec/allowlists';
+import { checkAccessAllowlists, checkAllowlists } from '../../src/core/spec/allowlists';
+import { restrictions } from '../support/restrictions';
 import { checkSpec } from '../../src/core/spec/checks';
 import { applySpecDefaults } from '../../src/core/spec/defaults';
 import { type PostgresCluster } from '../../src/core/spec/generated';
@@ -120,10 +117,10 @@ describe('superuser access', () => {
       roles: [{ name: 'admin', attributes: ['createrole'] }],
       endpoint: { networks: [{ name: 'backend' }] },
     } as const;
-    const refused = (allowed: Parameters<typeof parseAllowlists>[0]): readonly string[] =>
+    const refused = (allowed: Parameters<typeof restrictions>[0]): readonly string[] =>
       [
-        ...checkAllowlists(spec, parseAllowlists(allowed, [])),
-        ...checkAccessAllowlists(spec, 'orders', parseAllowlists(allowed, [])),
+        ...checkAllowlists(spec, restrictions(allowed)),
+        ...checkAccessAllowlists(spec, 'orders', restrictions(allowed)),
       ].map(({ path }) => path);
     expect(refused({ superuser: 'billing' })).to.deep.equal([
       'spec.postgres.networkSuperuser.passwordSecret',

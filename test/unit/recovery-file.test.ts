@@ -104,7 +104,7 @@ describe('the recovery file', function () {
     const clusters = stored!.clusters.map((cluster) =>
       cluster.document === null
         ? cluster
-        : { ...cluster, identity: { ...cluster.identity, formerDefaults: [] } },
+        : { ...cluster, identity: { ...cluster.identity, fileSources: [], formerDefaults: [] } },
     );
     expect(exported).to.deep.equal({ ...stored, clusters });
     expect(statSync(path).mode & 0o777).to.equal(0o600);

@@ -1,7 +1,8 @@
 import { expect } from 'chai';
 import { validateDocument } from '../../src/adapters/files/documents';
 import { listRequiredSecrets } from '../../src/core/recovery/contents';
-import { checkAllowlists, parseAllowlists } from '../../src/core/spec/allowlists';
+import { checkAllowlists } from '../../src/core/spec/allowlists';
+import { restrictions } from '../support/restrictions';
 import { applySpecDefaults } from '../../src/core/spec/defaults';
 import { type PostgresCluster } from '../../src/core/spec/generated';
 import { listSecretReferences } from '../../src/core/spec/secret-references';
@@ -48,7 +49,7 @@ describe('the secrets of a spec', () => {
         ({ path }) => path.replaceAll(/\[\d+\]/g, '.*') === pattern,
       );
       expect(references, 'listSecretReferences').to.have.length.above(0);
-      const refused = checkAllowlists(file.spec, parseAllowlists({}, []));
+      const refused = checkAllowlists(file.spec, restrictions());
       const required = listRequiredSecrets(spec).map(({ name }) => name);
       for (const { name, path, file: mounted } of references) {
         const keys = path.split(/[.[\]]+/).filter((key) => key !== '');

@@ -9,7 +9,7 @@ import { simulateStep } from '../../src/core/model';
 import { specRecordName, stateRecordName } from '../../src/core/names';
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { buildClusterView } from '../../src/core/build-view';
-import { parseAllowlists } from '../../src/core/spec/allowlists';
+import { restrictions } from '../support/restrictions';
 import { EMPTY_VALIDATION_CONTEXT } from '../../src/core/spec/free-subnet';
 import { type Spec } from '../../src/core/spec/spec';
 import { deletedClusterIdentity, withIdentity } from '../../src/core/recovery/identity';
@@ -120,7 +120,7 @@ describe('storage locations', () => {
       const fromGit = (data: object, sources: string) =>
         errors(file({ data }), [], {
           ...EMPTY_VALIDATION_CONTEXT,
-          allowed: parseAllowlists({ sources }, []),
+          allowed: restrictions({ sources }),
         });
       expect(fromGit(DEVICE, '*')).to.include('"driver:local" is not allowed');
       expect(fromGit(DEVICE, 'driver:local')).to.equal('');

@@ -8,12 +8,17 @@ import { parseAllowlists } from '../../src/core/spec/allowlists';
 describe('a file from Git or the watched directory', () => {
   async function messagesFor(environment: readonly string[] | null): Promise<readonly string[]> {
     const info = { createdAt: '', layers: [], architecture: '', digests: [] };
-    const { spec, findings } = await validateSubmittedDocument(document({ image: 'mine:1' }), {
-      store: new MemoryStore(),
-      swarm: { observe: () => Promise.resolve(running().observation.swarm!) },
-      images: { find: () => Promise.resolve(environment && { ...info, environment }) },
-      allowed: parseAllowlists({ images: 'mine:1', sources: undefined }, []),
-    });
+    const { spec, findings } = await validateSubmittedDocument(
+      document({ image: 'mine:1' }),
+      'git',
+      {
+        store: new MemoryStore(),
+        swarm: { observe: () => Promise.resolve(running().observation.swarm!) },
+        images: { find: () => Promise.resolve(environment && { ...info, environment }) },
+        allowed: parseAllowlists({ images: 'mine:1', sources: undefined }, []),
+        operatorImage: 'pgswarm:dev',
+      },
+    );
     return spec === null ? findings.map(({ message }) => message) : [];
   }
 

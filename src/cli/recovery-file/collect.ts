@@ -19,6 +19,7 @@ import {
   type SavedCluster,
 } from '../../core/recovery/contents';
 import { clusterIdentity, identityRecordName } from '../../core/recovery/identity';
+import { listFileSources } from '../../core/spec/file-sources';
 import { listFormerDefaults } from '../../core/spec/former-defaults';
 import { type PostgresCluster } from '../../core/spec/generated';
 import { type SpecRecord } from '../../core/spec/spec';
@@ -136,6 +137,7 @@ async function collectCluster(
     identity: {
       recovery: { formerBootstrap: spec.bootstrap ?? null },
       ...identity,
+      fileSources: listFileSources(record.value),
       formerDefaults: listFormerDefaults(record.value),
     },
     primary,

@@ -51,8 +51,7 @@ export interface InstallationOptions extends GitOpsOptions {
   readonly watch?: string | false;
   readonly metricsPort?: string;
   /**
-   * The allowed image patterns. The value `any` clears the setting and restores the default
-   * behavior.
+   * The allowed image patterns, or `any`. For the other allowlists, `any` restores the default.
    */
   readonly allowImages?: string;
   readonly allowSources?: string;
@@ -114,7 +113,7 @@ export function applyInstallationOptions(
     setEnvVariable(METRICS, choices.metricsPort),
     setEnvVariable(LOG_LEVEL, choices.logLevel),
     setEnvVariable(MOVE_LEAD, flag(choices.moveSwarmLead)),
-    setEnvVariable(IMAGES, allowed(choices.allowImages)),
+    setEnvVariable(IMAGES, choices.allowImages === 'any' ? '*' : choices.allowImages),
     setEnvVariable(SOURCES, allowed(choices.allowSources)),
     setEnvVariable(SECRETS, allowed(choices.allowSecrets)),
     setEnvVariable(NETWORKS, allowed(choices.allowNetworks)),

@@ -1,15 +1,31 @@
 /** Validation of `spec.archive.remote` that the schema cannot express. */
 import { DEFAULTS } from '../spec/generated';
 import { type SpecDraft } from '../spec/draft';
+import { type ExistingCluster } from '../spec/existing-clusters';
 import { createFieldError, createFieldWarning, type ValidationFinding } from '../spec/findings';
 import { parseHostKey } from './spec';
 
 const AT = 'spec.archive.remote';
 
-export const checkOffSiteSpec = (spec: SpecDraft): ValidationFinding[] => [
+export const checkOffSiteSpec = (spec: SpecDraft, own?: ExistingCluster): ValidationFinding[] => [
   ...checkDestination(spec),
+  ...checkVolume(spec, own),
   ...checkRetention(spec),
 ];
+
+/** The servers write to this volume. A cluster that already uses it must remain editable. */
+function checkVolume(
+  { archive }: SpecDraft,
+  own: ExistingCluster | undefined,
+): ValidationFinding[] {
+  const volume = archive?.remote?.volume;
+  if (volume?.startsWith('pgswarm.') !== true) return [];
+  const create = volume === own?.archive?.remote?.volume ? createFieldWarning : createFieldError;
+  const message =
+    'volumes whose names start with "pgswarm." hold the data and archives of clusters';
+  const hint = 'create a volume with a different name on the off-site storage, such as backups-nfs';
+  return [create(`${AT}.volume`, message, hint)];
+}
 
 function checkRetention({ archive, backup }: SpecDraft): ValidationFinding[] {
   if (

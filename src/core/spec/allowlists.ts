@@ -6,17 +6,23 @@
  */
 import { type SpecDraft } from './draft';
 import { type ExistingCluster } from './existing-clusters';
+import { type SourceClusters } from './file-sources';
 import { createFieldError, quoteForMessage, type ValidationFinding } from './findings';
 import { listSecretReferences, type SecretReference } from './secret-references';
 import { archiveVolumeName } from '../names';
+import { imageRepository } from '../swarm/image-name';
 import { listDeclaredVolumes } from '../storage/checks';
 import { listSuperuserFields } from '../postgres/declared-checks';
 
-/** Allowlists of patterns, with `*` as a wildcard. Null allows everything. */
+/** Allowlists of patterns, with `*` as a wildcard. */
 export interface SpecAllowlists {
-  readonly images: readonly string[] | null;
-  /** Volumes that may be used as a bootstrap source or off-site destination. */
-  readonly sources: readonly string[] | null;
+  /** If empty, only the repository of the operator's image is allowed. */
+  readonly images: readonly string[];
+  /**
+   * Volumes that may be used as a bootstrap source or off-site destination. A pattern with the
+   * prefix `cluster:`, `driver:` or `path:` allows that kind of object instead.
+   */
+  readonly sources: readonly string[];
   /**
    * Docker secrets that may be used for certificates and passwords. Anyone who controls both the
    * cluster file and the image can read these secrets.
@@ -30,8 +36,10 @@ export interface SpecAllowlists {
   readonly ports: readonly number[];
 }
 
-/** Matches the archive volumes of any cluster. */
-const ARCHIVES = archiveVolumeName('*', '*');
+/** Everything that determines what the files of one source may use. */
+export interface SpecRestrictions extends SpecAllowlists, SourceClusters {
+  readonly operatorImage: string;
+}
 
 /** Parses the `PGSWARM_ALLOW_…` variables, which are comma-separated names or patterns. */
 export function parseAllowlists(
@@ -46,26 +54,27 @@ export function parseAllowlists(
   >,
   ports: readonly number[],
 ): SpecAllowlists {
-  const listIn = (text = ''): readonly string[] | null => {
-    const names = text.split(',').flatMap((each) => each.trim() || []);
-    return names.length === 0 ? null : names;
-  };
+  const listIn = (text = ''): readonly string[] =>
+    text.split(',').flatMap((each) => each.trim() || []);
   return {
     images: listIn(images),
-    sources: listIn(sources) ?? [ARCHIVES],
-    secrets: listIn(secrets) ?? [],
-    networks: listIn(networks) ?? [],
-    superuser: listIn(superuser) ?? [],
+    sources: listIn(sources),
+    secrets: listIn(secrets),
+    networks: listIn(networks),
+    superuser: listIn(superuser),
     ports,
   };
 }
 
+/** `own` is the file's cluster, which may keep the image and the storage that it already has. */
 export function checkAllowlists(
   spec: SpecDraft,
-  { images, sources, secrets, ports }: SpecAllowlists,
+  allowed: SpecRestrictions,
   own?: ExistingCluster,
 ): ValidationFinding[] {
+  const { sources, secrets, ports } = allowed;
   const { image, bootstrap, servers = [], endpoint, archive, sharedStorage } = spec;
+  const offSiteVolume = archive?.remote?.volume;
   const taken = (at: string, port: number | undefined): ValidationFinding[] =>
     port === undefined || !ports.includes(port)
       ? []
@@ -77,13 +86,12 @@ export function checkAllowlists(
           ),
         ];
   return [
-    ...checkAllowlist('spec.image', image, { patterns: images, option: '--allow-images' }),
-    ...checkRestoreSource(bootstrap, sources),
+    ...(image === own?.image ? [] : checkImage(image, allowed)),
+    ...checkRestoreSource(bootstrap, allowed, own),
     ...checkSharedStorage(sharedStorage, sources, own),
-    ...checkAllowlist('spec.archive.remote.volume', archive?.remote?.volume, {
-      patterns: sources,
-      option: '--allow-sources',
-    }),
+    ...(offSiteVolume === own?.archive?.remote?.volume
+      ? []
+      : checkSource('spec.archive.remote.volume', offSiteVolume, sources)),
     ...checkDrivers(servers, sources),
     ...listSecretReferences(spec).flatMap((secret) => checkSecret(secret, secrets)),
     ...servers.flatMap((server, index) => taken(`spec.servers[${index}].port`, server?.port)),
@@ -96,11 +104,14 @@ export function checkAllowlists(
 export function checkAccessAllowlists(
   spec: SpecDraft,
   cluster: string,
-  { networks, superuser }: SpecAllowlists,
+  allowed: SpecRestrictions,
 ): ValidationFinding[] {
+  const { networks, superuser } = allowed;
   const source = spec.bootstrap?.import;
   const isTrusted = superuser.some((pattern) => matchesPattern(cluster, pattern));
   return [
+    // A file takes over the cluster that has its name, or the volumes that the cluster left behind.
+    ...checkCluster('metadata.name', cluster, allowed),
     ...(spec.endpoint?.networks ?? []).flatMap((network, index) =>
       checkAllowlist(`spec.endpoint.networks[${index}].name`, network?.name, {
         patterns: networks,
@@ -121,18 +132,64 @@ export function checkAccessAllowlists(
   ];
 }
 
+function checkImage(
+  image: string | undefined,
+  { images, operatorImage }: SpecRestrictions,
+): ValidationFinding[] {
+  const repository = imageRepository(operatorImage);
+  if (image === undefined || (images.length === 0 && imageRepository(image) === repository)) {
+    return [];
+  }
+  const limit = { patterns: images, option: '--allow-images' };
+  // The option replaces the default, so the hint repeats it.
+  const suggested = images.length === 0 ? [`${repository}:*`] : images;
+  return checkAllowlist('spec.image', image, { ...limit, suggested });
+}
+
+/** Refuses the name of a cluster that a different source manages, or managed until its deletion. */
+function checkCluster(
+  at: string,
+  cluster: string,
+  { otherClusters, sources }: SpecRestrictions,
+): ValidationFinding[] {
+  if (!otherClusters.includes(cluster)) return [];
+  const message = `the cluster ${cluster}, or the data that remains of it, does not belong to this Git repository or watched directory`;
+  return checkSource(at, `cluster:${cluster}`, sources).map((each) => ({ ...each, message }));
+}
+
 function checkRestoreSource(
   bootstrap: SpecDraft['bootstrap'],
-  patterns: SpecAllowlists['sources'],
+  allowed: SpecRestrictions,
+  own: ExistingCluster | undefined,
 ): ValidationFinding[] {
-  const { volume, from, server } = bootstrap?.restore ?? {};
-  const archive =
-    from === undefined || server === undefined ? undefined : archiveVolumeName(from, server);
-  const limit = { patterns, option: '--allow-sources' };
-  return [
-    ...checkAllowlist('spec.bootstrap.restore.volume', volume, limit),
-    ...checkAllowlist('spec.bootstrap.restore.from', archive, limit),
-  ];
+  const { volume, from, server, path, remote } = bootstrap?.restore ?? {};
+  const present = own?.bootstrap?.restore;
+  const at = `spec.bootstrap.restore.${volume === undefined ? 'from' : 'volume'}`;
+  if (remote === true) {
+    // The store's secret must be allowed too. It suffices for a cluster from a different Swarm.
+    return from === undefined || from === present?.remoteOf ? [] : checkCluster(at, from, allowed);
+  }
+  const name =
+    volume ??
+    (from === undefined || server === undefined ? undefined : archiveVolumeName(from, server));
+  if (name === undefined || (name === present?.volume && path === present.path)) return [];
+  const { ownClusters, sources } = allowed;
+  const owner = /^pgswarm\.([^.]+)\..+\.archive$/.exec(name)?.[1];
+  const isOwnerAllowed =
+    owner !== undefined &&
+    (ownClusters.includes(owner) || checkSource(at, `cluster:${owner}`, sources).length === 0);
+  return isOwnerAllowed ? [] : checkSource(at, name, sources);
+}
+
+/** A name with a prefix, such as `driver:local`, matches only the patterns with the same prefix. */
+function checkSource(
+  at: string,
+  name: string | undefined,
+  sources: SpecAllowlists['sources'],
+): ValidationFinding[] {
+  const prefix = /^\w+:/.exec(name ?? '')?.[0] ?? '';
+  const patterns = sources.filter((pattern) => pattern.startsWith(prefix));
+  return checkAllowlist(at, name, { patterns, option: '--allow-sources', suggested: sources });
 }
 
 /** Shared storage can mount any directory or device. A cluster may keep the storage that it has. */
@@ -141,7 +198,7 @@ function checkSharedStorage(
   allowed: SpecAllowlists['sources'],
   own: ExistingCluster | undefined,
 ): ValidationFinding[] {
-  if (storage === undefined || allowed === null) return [];
+  if (storage === undefined) return [];
   if (own?.sharedStorage !== undefined && identify(own.sharedStorage) === identify(storage)) {
     return [];
   }
@@ -153,8 +210,7 @@ function checkSharedStorage(
       createFieldError(at, 'the path must not contain ".."', 'specify the directory directly'),
     ];
   }
-  const patterns = allowed.filter((pattern) => pattern.startsWith(`${kind}:`));
-  return checkAllowlist(at, `${kind}:${path ?? driver}`, { patterns, option: '--allow-sources' });
+  return checkSource(at, `${kind}:${path ?? driver}`, allowed);
 }
 
 const identify = ({
@@ -173,11 +229,8 @@ function checkDrivers(
   servers: SpecDraft['servers'],
   sources: SpecAllowlists['sources'],
 ): ValidationFinding[] {
-  const patterns = sources?.filter((pattern) => pattern.startsWith('driver:')) ?? null;
   return listDeclaredVolumes(servers).flatMap(({ at, location: { driver } }) =>
-    driver === undefined
-      ? []
-      : checkAllowlist(`${at}.driver`, `driver:${driver}`, { patterns, option: '--allow-sources' }),
+    driver === undefined ? [] : checkSource(`${at}.driver`, `driver:${driver}`, sources),
   );
 }
 
@@ -204,21 +257,24 @@ function checkSecret(
 }
 
 interface Limit {
-  readonly patterns: readonly string[] | null;
+  readonly patterns: readonly string[];
   /** The `pgswarm install` option that configures this allowlist. */
   readonly option: string;
+  /** The patterns that the option must repeat, if they differ from `patterns`. */
+  readonly suggested?: readonly string[];
 }
 
 function checkAllowlist(
   at: string,
   name: string | undefined,
-  { patterns, option }: Limit,
+  { patterns, option, suggested = patterns }: Limit,
 ): ValidationFinding[] {
-  if (name === undefined || patterns === null) return [];
+  if (name === undefined) return [];
   if (patterns.some((pattern) => matchesPattern(name, pattern))) return [];
   const message = `${quoteForMessage(name)} is not allowed in cluster files from a Git repository or watched directory`;
-  const like = patterns.length === 0 ? '' : `use a name that matches ${patterns.join(' or ')}, or `;
-  const hint = `${like}allow this name with: pgswarm install ${option}`;
+  // An administrator copies this command, so the file's author must not be able to extend it.
+  const added = /^[\w.:/@-]{1,255}$/.test(name) ? name : 'PATTERN';
+  const hint = `allow it with: pgswarm install ${option} '${[...suggested, added].join(',')}'`;
   return [createFieldError(at, message, hint)];
 }
 

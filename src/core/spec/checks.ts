@@ -72,7 +72,7 @@ export function checkSpec(
     ...checkServiceNames(spec, cluster, otherClusters),
     ...checkPrimary(spec),
     ...checkSubnet(spec, cluster, others, context),
-    ...checkOffSiteSpec(spec),
+    ...checkOffSiteSpec(spec, own),
     ...checkBootstrapSpec(spec, cluster),
     ...checkImportSpec(spec),
     ...checkPostgres(spec),

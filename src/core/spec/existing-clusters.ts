@@ -8,6 +8,9 @@ export interface ExistingCluster {
   readonly cluster: string;
   readonly subnet: string;
   readonly network?: Spec['network'];
+  readonly image?: Spec['image'];
+  readonly bootstrap?: Spec['bootstrap'];
+  readonly archive?: Spec['archive'];
   /** The PostgreSQL major version of the cluster's data. Absent before initialization. */
   readonly dataVersion?: number;
   /** The servers that keep the data from before a major upgrade that can still be undone. */

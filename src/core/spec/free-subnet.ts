@@ -2,7 +2,7 @@
  * Lists the subnets in use and finds a free one, either to suggest after a conflict or as the
  * default for a new cluster.
  */
-import { type SpecAllowlists } from './allowlists';
+import { type SpecRestrictions } from './allowlists';
 import { type ExistingCluster } from './existing-clusters';
 import { type FormerDefault } from './spec';
 import { networkName } from '../names';
@@ -17,7 +17,7 @@ export interface ValidationContext extends Pick<ObservedSwarm, 'nodes' | 'networ
   /**
    * The allowlists that apply to the file. Absent if the file comes from an unrestricted source.
    */
-  readonly allowed?: SpecAllowlists;
+  readonly allowed?: SpecRestrictions;
   /** The former defaults of each cluster that exists, or that has left its identity. */
   readonly formerDefaults?: ReadonlyMap<string, readonly FormerDefault[]>;
 }

@@ -416,6 +416,9 @@ export type SpecSource =
   | { readonly kind: 'file'; readonly path: string }
   | { readonly kind: 'git'; readonly path: string; readonly commit: Commit };
 
+/** The Git repository or the watched directory. An installation has at most one of each. */
+export type FileSource = Exclude<SpecSource['kind'], 'apply'>;
+
 export interface Commit {
   /** The full commit hash. */
   readonly id: string;

@@ -24,6 +24,9 @@ export const stripImageDigest = (image: string): string => image.replace(/@.*$/,
 
 const TAG = /:(?<tag>[\w][\w.-]*)$/;
 
+/** Returns the image's name without its tag and digest. */
+export const imageRepository = (image: string): string => stripImageDigest(image).replace(TAG, '');
+
 /** Appends `:latest` if the image has neither a tag nor a digest, as Docker does. */
 export const withDefaultImageTag = (image: string): string =>
   image.includes('@') || TAG.test(image) ? image : `${image}:latest`;

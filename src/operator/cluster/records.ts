@@ -17,6 +17,7 @@ import {
   identityRecordName,
   withIdentity,
 } from '../../core/recovery/identity';
+import { listFileSources } from '../../core/spec/file-sources';
 
 /**
  * The timeout for store calls, which can hang during a Raft election. Another operator may take
@@ -128,8 +129,9 @@ export class ClusterRecords {
     if (spec !== null && shouldDiscardIdentity(spec.value, state)) {
       if (stored !== null) await store.remove(stored);
     } else if (state?.systemIdentifier != null) {
+      const fileSources = spec === null ? [] : listFileSources(spec.value);
       const formerDefaults = listFormerDefaults(spec?.value ?? stored?.value ?? {});
-      const identity = { ...deletedClusterIdentity(state), formerDefaults };
+      const identity = { ...deletedClusterIdentity(state), fileSources, formerDefaults };
       await (stored === null ? store.create(name, identity) : store.update(stored, identity));
     }
   }

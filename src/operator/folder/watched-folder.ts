@@ -27,7 +27,7 @@ export function watchSpecDirectory(
     validate: async (path) => {
       const { document, findings } = readDocument(path);
       if (findings.length > 0) return { spec: null, document, findings };
-      return await validateSubmittedDocument(document, dependencies);
+      return await validateSubmittedDocument(document, 'file', dependencies);
     },
     appliedDigests: async (cluster) =>
       (await store.read<SpecRecord>(specRecordName(cluster)))?.value.appliedDigests ?? [],

@@ -99,7 +99,7 @@ function syncPorts(
     repository,
     files: new GitFileCache(repository),
     records: () => specRecords(store),
-    validate: async (document) => await validateSubmittedDocument(document, dependencies),
+    validate: async (document) => await validateSubmittedDocument(document, 'git', dependencies),
     accept: async (offer) => acceptSpec(store, { ...offer, digest: null, now: now() }),
     track: async (cluster, revision) => await trackGitRevision(store, cluster, revision),
     remove: async (cluster, followed) => markDeleted(store, cluster, followed),
