@@ -1,17 +1,17 @@
-# Serves the web UI on port 7780 of every manager. Deploy it with the main stack file:
+# Publishes the web UI on port 7780 of every manager, without TLS. Deploy it with the main stack file:
 #
 #   docker stack deploy -c manifests/pgswarm.yaml -c manifests/root-key.yaml -c manifests/page.yaml pgswarm
 #
-# Then open the link printed by `pgswarm page`. The page is read-only and unencrypted. On an
-# untrusted network, access it through a TLS proxy or a tunnel.
+# Then open the link printed by `pgswarm page`. The page's token crosses the network in clear
+# text. To use the page only through a tunnel, omit this file and set PGSWARM_PAGE_PORT in
+# pgswarm.yaml.
 
 version: '3.8'
 
 services:
   operator:
     environment:
-      # The port inside the container. To use a different external port, change `published` below
-      # and edit the port in the link.
+      # The port inside the container. To use a different external port, change `published` below.
       PGSWARM_PAGE_PORT: '7780'
       # Changing the salt changes the token, which invalidates all existing links and sessions.
       PGSWARM_PAGE_SALT: ''

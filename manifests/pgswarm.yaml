@@ -28,6 +28,12 @@ services:
       PGSWARM_HISTORY: /var/lib/pgswarm/history
       # Cluster files in this directory are applied whenever they change. Mount it under `volumes`.
       # PGSWARM_WATCH: /etc/pgswarm/clusters
+      # Files from that directory or from Git may use only the repository of this service's image,
+      # and the clusters of their own source. These lists of patterns allow more.
+      # PGSWARM_ALLOW_IMAGES: registry.example.com/postgres/*
+      # PGSWARM_ALLOW_SOURCES: cluster:orders,backups-nfs
+      # Enables the web UI without publishing the port. `pgswarm page` opens a tunnel to it.
+      # PGSWARM_PAGE_PORT: '7780'
     volumes:
       - type: bind
         source: /var/run/docker.sock

@@ -179,7 +179,11 @@ const addInstallOptions = (install: Command): Command =>
       '--image <NAME>',
       'operator image; defaults to the image created by pgswarm image build',
     )
-    .option('--page [PORT]', 'enable the web UI; default port 7780', parsePortOption)
+    .option(
+      '--page [PORT]',
+      'enable the web UI; with PORT, also publish it on every manager, without TLS',
+      parsePortOption,
+    )
     .option('--no-page', 'disable the web UI')
     .option('--revoke-page-links', 'revoke all links and sessions of the web UI')
     .option('--notify <SECRET>', 'send notifications to the URLs in this Docker secret')

@@ -1,5 +1,5 @@
 /** The external dependencies of the commands, injected so that tests can replace them. */
-import { type Readable } from 'node:stream';
+import { type Duplex, type Readable } from 'node:stream';
 import { type DecisionRecording } from '../core/memory/recording';
 import { type HistoryEntry } from '../core/history';
 import { type ObservedSwarm } from '../core/observation';
@@ -129,6 +129,8 @@ export interface OperatorClient {
   git(): Promise<GitPollStatus | null>;
   /** Returns the web UI's port and access token. Throws if the web UI is disabled. */
   page(): Promise<WebUiAccess>;
+  /** Connects through Docker to the web UI of the operator on the connected node. */
+  connectToPage(port: number): Promise<Duplex>;
   /** Sends a test notification to every webhook. Throws if notifications are disabled. */
   testNotifications(): Promise<readonly TestResult[]>;
 }

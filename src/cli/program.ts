@@ -20,6 +20,7 @@ import { type CliPorts } from './ports';
 import { type Shell } from './completion';
 import { type ConnectOptions } from './commands/connect';
 import { type DeleteOptions } from './commands/delete';
+import { type PageOptions } from './commands/page';
 import { type EventsOptions } from './commands/events';
 import { createFenceCommands } from './fence-commands';
 import { type LogsOptions } from './commands/logs';
@@ -189,9 +190,11 @@ function reportingCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Comma
       .action(async (cluster: string, options: EventsOptions) => {
         setExitCode(await lazyCommands.events().run(ports, cluster, options));
       }),
-    createCommandWithHelp('page').action(async () => {
-      setExitCode(await lazyCommands.page().run(ports));
-    }),
+    createCommandWithHelp('page')
+      .option('--tunnel', "open a tunnel even if the page's port is published")
+      .action(async (options: PageOptions) => {
+        setExitCode(await lazyCommands.page().run(ports, options));
+      }),
     createCommandWithHelp('test-notification').action(async () => {
       setExitCode(await lazyCommands.testNotification().run(ports));
     }),

@@ -9,7 +9,7 @@ const REQUEST = { method: 'POST', path: '/v1/commands', body: {} } as const;
 const TIMEOUT_MS = 2_500;
 /**
  * Matches proc_pid_stat(5) of a process whose parent is outside the container. socat only carries one
- * API request, which the CLI repeats.
+ * API request or browser connection, which its client repeats.
  */
 const EXECUTED = /^(?!1 )\d+ \((?!socat\)).*\) [^Z] 0 /s;
 

@@ -1,4 +1,7 @@
 /** A web UI client that logs in with the link from `pgswarm page` and reads the event stream. */
+import { spawn } from 'node:child_process';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { expect } from 'chai';
 import { type DashboardData, type DashboardUpdate } from '../../src/core/overview';
 
@@ -42,6 +45,32 @@ export async function openPage(link: string): Promise<PageVisitor> {
     },
     close: () => gone.abort(),
   };
+}
+
+/** Runs `pgswarm page --tunnel` until the visitor is closed. */
+export async function openPageThroughTunnel(dockerHost: string): Promise<PageVisitor> {
+  const command = spawn(
+    process.execPath,
+    [join(__dirname, '../../dist/main.js'), 'page', '--tunnel'],
+    {
+      env: { ...process.env, DOCKER_HOST: dockerHost },
+      stdio: ['ignore', 'pipe', 'inherit'],
+    },
+  );
+  try {
+    const first = await createInterface(command.stdout)[Symbol.asyncIterator]().next();
+    const link = String(first.value);
+    expect(link).to.match(/^http:\/\/127\.0\.0\.1:/);
+    const visitor = await openPage(link);
+    const close = (): void => {
+      visitor.close();
+      command.kill('SIGINT');
+    };
+    return { ...visitor, close };
+  } catch (error) {
+    command.kill('SIGINT');
+    throw error;
+  }
 }
 
 /** Yields each overview, with details for `cluster`. An empty name selects the only cluster. */

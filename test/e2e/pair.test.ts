@@ -10,7 +10,7 @@ import { findPrometheus } from '../integration/support/prometheus';
 import { eventually } from '../support/eventually';
 import { Writer } from '../support/writer';
 import { Deployment } from './deployment';
-import { openPage } from './page-visitor';
+import { openPage, openPageThroughTunnel } from './page-visitor';
 import { deployPrometheus, removePrometheus } from './deploy-prometheus';
 
 const PAIR = readFileSync(join(__dirname, '../../examples/pair.yaml'), 'utf8');
@@ -95,9 +95,18 @@ describe('a pair on a real Swarm', function () {
       }
     });
 
+    it('serves the web UI on its published port', async () => {
+      const page = await openPage((await deployment.mustPgswarm('page')).trim());
+      try {
+        await page.shows(({ cluster }) => cluster?.primary === 'pg1');
+      } finally {
+        page.close();
+      }
+    });
+
     it('switches over and back without losing a write, and shows it live on the web UI', async () => {
       const { term } = await deployment.ready(CLUSTER, 'pg1');
-      const page = await openPage((await deployment.mustPgswarm('page')).trim());
+      const page = await openPageThroughTunnel(await deployment.manager());
       try {
         await page.shows(({ cluster }) => cluster?.primary === 'pg1');
         await whileWriting(async () => {

@@ -27,7 +27,6 @@ const TEMPORARY_ERRORS =
 const SHELL = `
   set -o pipefail
   pgswarm() { node "${ROOT}/dist/main.js" "$@"; }
-  xdg-open() { test -n "$1"; }
   export -f pgswarm
 `;
 /** Matches commands that prompt for confirmation. */

@@ -11,7 +11,10 @@ const LAB = 'quickstart';
 const ROOT = join(__dirname, '../..');
 const PROGRAM = join(ROOT, 'dist/main.js');
 
-/** Deploys the operator with its web UI enabled. */
+/**
+ * Deploys the operator and publishes its web UI, so that the link outlasts this program. The nodes'
+ * network exists only on this machine.
+ */
 const DEPLOY = [
   ...['docker', 'stack', 'deploy', '-c', 'manifests/pgswarm.yaml'],
   ...['-c', 'manifests/page.yaml', 'pgswarm'],

@@ -172,6 +172,7 @@ export function portsOf(world: World, output: CliOutput): CliPorts {
       overlayFaults: () => Promise.resolve([]),
       testNotifications: () => Promise.resolve([]),
       version: () => (situation === null ? silent() : Promise.resolve(version())),
+      connectToPage: silent,
       page: () => Promise.resolve({ port: 7780, token: '0123456789abcdef0123456789abcdef' }),
     },
     createSecret: (name, value) => Promise.resolve(void secrets?.set(name, value)),

@@ -8,9 +8,9 @@ import { PAGES } from './pages';
 const NEEDS_EXTERNAL_RESOURCES =
   /^pgswarm image | --build\b|-b[\da-f]{8}\b|registry\.example\.com|git\.example\.com|--watch \/etc|DOCKER_HOST=ssh|--key-file|--include-secret|--site-is-lost/;
 
-/** The tests of imports, major upgrades and notifications run these, which need their own setup. */
+/** The tests of imports, major upgrades, notifications and the web UI run these, which need their own setup. */
 const IN_OWN_TEST =
-  /^pgswarm (cutover |major-upgrade |test-notification|install --notify |\w+ shop\b|apply -f examples\/import)/;
+  /^pgswarm (cutover |major-upgrade |test-notification|page --tunnel|install --notify |\w+ shop\b|apply -f examples\/import)/;
 
 const listDocumentedCommandsExcept = (tutorial: string): readonly string[] =>
   PAGES.filter((page) => page !== tutorial)

@@ -62,7 +62,7 @@ describe('the first installation', () => {
   const deployed = (): string | undefined => docker.spec?.TaskTemplate.ContainerSpec.Image;
 
   it('prints the address of the web UI, the advice and the next command', async () => {
-    const text = await pgswarm('install --page');
+    const text = await pgswarm('install --page 7780');
     expect(text).to.match(/^0: /).and.include('http://192.0.2.1:7780/');
     expect(text).to.include('--move-swarm-lead').and.include('pgswarm init orders');
     expect(text).not.to.match(/warning|not installed/);

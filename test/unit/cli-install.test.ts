@@ -63,7 +63,7 @@ describe('pgswarm install and upgrade', () => {
   const calls = (): readonly string[] => docker.requests.map(({ call }) => call);
 
   it('creates the network, the root key and the service', async () => {
-    expect(await pgswarm('install --page')).to.match(/^0: .*\n[^]*web UI +port 7780/);
+    expect(await pgswarm('install --page')).to.match(/^0: .*\n[^]*web UI +through a tunnel/);
     expect(calls()).to.deep.equal([
       ...['POST /networks/create', 'POST /secrets/create', 'POST /services/create'],
     ]);
@@ -106,7 +106,7 @@ describe('pgswarm install and upgrade', () => {
   it('retries after a concurrent service update', async () => {
     await pgswarm('install');
     docker.rivals = 2;
-    expect(await pgswarm('install --page')).to.include('web UI           off → port 7780');
+    expect(await pgswarm('install --page')).to.include('web UI           off → through a tunnel');
     expect(calls().filter((call) => call.endsWith('/update'))).to.have.length(3);
   });
 
@@ -115,7 +115,7 @@ describe('pgswarm install and upgrade', () => {
       [`${REGISTRY}:0.0.1`]: 'sha256:1',
       [`${REGISTRY}:${version()}`]: 'sha256:2',
     };
-    await pgswarm(`install --image ${REGISTRY}:0.0.1 --page`);
+    await pgswarm(`install --image ${REGISTRY}:0.0.1 --page 7780`);
     const text = await pgswarm('upgrade');
     expect(text).to.match(/^0: /).and.include(`from ${REGISTRY}:0.0.1 to ${REGISTRY}:${version()}`);
     expect(imageOf(docker.spec)).to.equal(`${REGISTRY}:${version()}@sha256:2`);

@@ -4,6 +4,7 @@ import { expect } from 'chai';
 import { load } from 'js-yaml';
 import {
   applyInstallationOptions,
+  readInstallationOptions,
   type InstallationOptions,
 } from '../../src/core/installation/options';
 import {
@@ -55,9 +56,9 @@ describe('a first installation', () => {
   const options = { stack: 'pgswarm', service: 'operator', secrets: SECRETS };
   for (const [files, choices] of [
     [['pgswarm'], {}],
-    [['pgswarm', 'page'], { page: true }],
+    [['pgswarm', 'page'], { page: 7780 }],
     [['pgswarm', 'gitops'], GIT],
-    [['pgswarm', 'page', 'gitops'], { page: true, ...GIT }],
+    [['pgswarm', 'page', 'gitops'], { page: 7780, ...GIT }],
   ] as const) {
     it(`matches docker stack deploy with ${files.join(' + ')}`, () => {
       const { service } = stackOf(files.map(manifest), options);
@@ -92,7 +93,7 @@ describe('updating an installation', () => {
   /** A service that a user has customized with a stack file and `docker service update`. */
   const own = chosen(
     withRootKey(buildInitialOperatorService('registry.example.com/pgswarm:1.0.0@sha256:1'), 'k1'),
-    { page: true, watch: '/srv/clusters' },
+    { page: 7780, watch: '/srv/clusters' },
   );
   const before: ServiceSpec = {
     ...own,
@@ -133,7 +134,7 @@ describe('updating an installation', () => {
     const bare = chosen(before, { page: false, watch: false });
     expect(bare.EndpointSpec).to.deep.equal({ Mode: 'dnsrr' });
     expect(environment(bare).join(' ')).not.to.match(/PAGE|WATCH/);
-    expect(chosen(bare, { page: true, watch: '/srv/clusters' })).to.deep.equal(before);
+    expect(chosen(bare, { page: 7780, watch: '/srv/clusters' })).to.deep.equal(before);
     expect(chosen(chosen(before, GIT), { git: false })).to.deep.equal(before);
   });
 
@@ -151,6 +152,24 @@ describe('updating an installation', () => {
       { Protocol: 'tcp', TargetPort: 8080, PublishedPort: 8080, PublishMode: 'host' },
     ]);
     expect(environment(chosen(before, { page: 8080 }))).to.include('PGSWARM_PAGE_PORT=8080');
+  });
+
+  it('publishes the page only if a port is named', () => {
+    const bare = chosen(before, { page: false });
+    const tunneled = chosen(bare, { page: true });
+    expect(tunneled.EndpointSpec).to.deep.equal({ Mode: 'dnsrr' });
+    expect(environment(tunneled)).to.include('PGSWARM_PAGE_PORT=7780');
+    expect(chosen(tunneled, { page: 7780 })).to.deep.equal(before);
+    expect(chosen(tunneled, { page: false })).to.deep.equal(bare);
+    for (const spec of [tunneled, before]) {
+      expect(chosen(bare, readInstallationOptions(spec))).to.deep.equal(spec);
+    }
+  });
+
+  it('stores `--allow-images any` as a pattern, because the default is narrower', () => {
+    expect(environment(chosen(before, { allowImages: 'any' }))).to.include(
+      'PGSWARM_ALLOW_IMAGES=*',
+    );
   });
 
   it('keeps revoked page links invalid when the page is re-enabled', () => {

@@ -108,8 +108,8 @@ function printAdvice(
     watch,
     moveSwarmLead = choices.moveSwarmLead,
   } = readInstallationOptions(after);
-  if (choices.page !== undefined && typeof page === 'number') {
-    const address = findManagerAddress(swarm);
+  if (choices.page !== undefined && page !== undefined) {
+    const address = page === true ? null : findManagerAddress(swarm);
     if (address !== null) output.print(`The web UI is at http://${address}:${page}/`);
     output.print('To get the login link for the web UI, run: pgswarm page');
   }

@@ -75,6 +75,7 @@ export function createOperatorClient(tunnel: Tunnel): OperatorClient {
     overlayFaults: async () =>
       (await getIfKnown<{ faults: readonly OverlayFault[] }>(get, '/v1/overlay'))?.faults ?? [],
     page: async () => (await get('/v1/page')) as WebUiAccess,
+    connectToPage: (port) => tunnel(['socat', '-', `TCP:127.0.0.1:${port}`]),
     testNotifications: async () => (await get('/v1/notifications/test')) as readonly TestResult[],
   };
 }

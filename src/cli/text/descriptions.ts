@@ -94,9 +94,9 @@ export const COMMAND_DESCRIPTIONS = {
   },
   page: {
     description:
-      'Prints a link to the web UI, which shows the live status of all clusters. Anyone with the link can view the page. Enable the page with pgswarm install --page.',
-    summary: 'print the link to the web UI',
-    examples: ['pgswarm page', 'xdg-open "$(pgswarm page)"'],
+      'Prints a link to the web UI, which shows the live status of all clusters. The link leads through a tunnel to the operator, which stays open until you press Ctrl-C. If the port of the page is published, the command prints a link to that port and exits. Enable the page with pgswarm install --page.',
+    summary: 'open a tunnel to the web UI, and print its link',
+    examples: ['pgswarm page', 'pgswarm page --tunnel'],
   },
   'test-notification': {
     description:

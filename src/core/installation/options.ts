@@ -16,7 +16,7 @@ import {
   type GitOpsOptions,
   listGitSecretNames,
 } from './git';
-import { setPublishedPort, resolvePortOption } from './published-ports';
+import { findPublishedPort, setPublishedPort } from './published-ports';
 import { listRegistryLogins } from './registries';
 import {
   noopServiceEdit,
@@ -43,6 +43,7 @@ import {
  */
 export interface InstallationOptions extends GitOpsOptions {
   readonly image?: ResolvedImage;
+  /** A number also publishes that port. `true` leaves a published port as it is. */
   readonly page?: number | boolean;
   /** The salt for web UI links. Changing it revokes all existing links. */
   readonly pageSalt?: string;
@@ -157,10 +158,13 @@ function page(chosen: InstallationOptions['page']): ServiceSpecEdit {
   return (spec) => {
     const before = getEnvPort(spec, PAGE);
     const salt = getEnvVariable(spec, SALT) ?? '';
-    const port = resolvePortOption(chosen, before, WEB_UI_PORT);
     // Keep a non-empty salt, so that revoked links remain invalid if the web UI is re-enabled.
-    const salted = setEnvVariable(SALT, port === null && salt === '' ? null : salt)(spec);
-    return setPublishedPort(PAGE, before, port)(salted);
+    const salted = setEnvVariable(SALT, chosen === false && salt === '' ? null : salt)(spec);
+    if (chosen === true) return setEnvVariable(PAGE, String(before ?? WEB_UI_PORT))(salted);
+    const port = chosen === false ? null : chosen;
+    const published = findPublishedPort(spec, before) === null ? null : before;
+    const edited = setPublishedPort(PAGE, published, port)(salted);
+    return setEnvVariable(PAGE, port === null ? null : String(port))(edited);
   };
 }
 
@@ -236,7 +240,7 @@ export function readInstallationOptions(spec: ServiceSpec): Omit<InstallationOpt
       allowNetworks: NETWORKS,
       allowSuperuser: SUPERUSER,
     }),
-    ...(port === null ? {} : { page: port }),
+    ...(port === null ? {} : { page: findPublishedPort(spec, port) === null ? true : port }),
     ...(getEnvVariable(spec, MOVE_LEAD) === 'on' ? { moveSwarmLead: true } : {}),
   };
 }
@@ -263,6 +267,7 @@ export function summarizeInstallationOptions(
     const value = getEnvVariable(spec, name) ?? '';
     return value === '' ? null : `port ${value}`;
   };
+  const isTunneled = readInstallationOptions(spec).page === true;
   const metrics = getEnvVariable(spec, METRICS) ?? String(METRICS_PORT);
   const repository = getEnvVariable(spec, GIT_REPOSITORY_VARIABLE) ?? '';
   const from = [
@@ -273,7 +278,7 @@ export function summarizeInstallationOptions(
   return [
     ['image', stripImageDigest(spec.TaskTemplate.ContainerSpec.Image)],
     ['registry logins', listRegistryLogins(spec).join(', ') || 'none'],
-    ['web UI', port(PAGE) ?? 'off'],
+    ['web UI', isTunneled ? 'through a tunnel' : (port(PAGE) ?? 'off')],
     ['Git', repository === '' ? 'off' : [repository, ...from.filter((each) => each)].join(' ')],
     ['webhook', hasHook ? (port(WEBHOOK_PORT_VARIABLE) ?? `port ${DEFAULT_WEBHOOK_PORT}`) : 'off'],
     ['folder', getEnvVariable(spec, WATCH) ?? 'none'],

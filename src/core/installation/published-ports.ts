@@ -1,5 +1,10 @@
 /** Publishes operator ports on the nodes. */
-import { noopServiceEdit, setEnvVariable, type ServiceSpecEdit } from './service-spec';
+import {
+  noopServiceEdit,
+  setEnvVariable,
+  type ServiceSpec,
+  type ServiceSpecEdit,
+} from './service-spec';
 
 /**
  * Resolves a port option. `true` keeps the current port or, if there is none, selects the default.
@@ -11,10 +16,13 @@ export const resolvePortOption = (
   defaultPort: number,
 ): number | null => (chosen === true ? (before ?? defaultPort) : chosen === false ? null : chosen);
 
+/** Returns the port on the nodes that leads to the container's `port`, or null if none does. */
+export const findPublishedPort = (spec: ServiceSpec, port: number | null): number | null =>
+  spec.EndpointSpec?.Ports?.find((each) => each.TargetPort === port)?.PublishedPort ?? null;
+
 /**
  * Replaces the published port `before` with `port`, and updates the environment variable `name`.
- * The published port must equal the container port, because pgswarm uses the container port in the
- * links that it prints.
+ * The container listens on the same port.
  */
 export function setPublishedPort(
   name: string,

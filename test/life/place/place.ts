@@ -385,6 +385,7 @@ export class Place {
           git: () => Promise.resolve(null),
           version: () => Promise.resolve(version()),
           page: never,
+          connectToPage: never,
           activity: never,
           overlayFaults: never,
           testNotifications: never,
