@@ -169,8 +169,8 @@ describe('syncing with a Git repository', () => {
     await world.until(async () => (await world.spec())?.generation === 1);
     git(jane.folder, 'reset', '-q', '--hard', 'HEAD~1');
     await nextSecond();
-    jane.write('orders.yaml', file('pg1', '  image: other:1\n')).push('Instead', '--force');
-    await world.until(async () => (await world.spec())?.spec.image === 'other:1');
+    jane.write('orders.yaml', file('pg1', '  image: pgswarm:1\n')).push('Instead', '--force');
+    await world.until(async () => (await world.spec())?.spec.image === 'pgswarm:1');
     await world.untilNoted('git-rewritten', /was rewritten/);
   });
 
@@ -460,8 +460,8 @@ describe('syncing with a Git repository', () => {
     jane.write('sales.yaml', other('sales', 1)).push('Another one');
     await world.until(async () => (await world.spec('sales')) !== undefined);
     expect((await world.spec())?.spec.primary).to.equal('pg2');
-    jane.write('orders.yaml', file('pg1', '  image: other:1\n')).push('Change');
-    await world.until(async () => (await world.spec())?.spec.image === 'other:1');
+    jane.write('orders.yaml', file('pg1', '  image: pgswarm:1\n')).push('Change');
+    await world.until(async () => (await world.spec())?.spec.image === 'pgswarm:1');
   });
 
   it('commits the new primary as a one-line change on top of concurrent pushes', async () => {

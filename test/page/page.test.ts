@@ -1,4 +1,6 @@
+import { connect } from 'node:net';
 import { expect } from 'chai';
+import { openPageTunnel } from '../../src/cli/page-tunnel';
 import { type Browser, type Page } from 'puppeteer-core';
 import {
   buildClusterDetail,
@@ -81,8 +83,8 @@ describe('the web UI in a browser', function () {
   });
 
   /** Logs in with the link that `pgswarm page` prints. */
-  async function open(): Promise<void> {
-    await page.goto(`${served.url}#token=${TOKEN}`);
+  async function open(url = served.url): Promise<void> {
+    await page.goto(`${url}#token=${TOKEN}`);
     await page.waitForSelector('#connection.live');
     await page.waitForSelector('#content > :not(.waiting)');
     browserErrors = [];
@@ -106,6 +108,19 @@ describe('the web UI in a browser', function () {
     const expression = `document.body.innerText.includes(${quoted(words)})`;
     await page.waitForFunction(expression, { timeout: 10_000, polling: 20 });
   }
+
+  it('works through a tunnel', async () => {
+    const errors: string[] = [];
+    const dial = () => Promise.resolve(connect(served.port));
+    const tunnel = await openPageTunnel(0, dial, (message) => void errors.push(message));
+    try {
+      await open(`http://${tunnel.address}/`);
+      expect(await text('h1')).to.match(/^orders\s+Ready$/);
+      expect(errors).to.deep.equal([]);
+    } finally {
+      tunnel.close();
+    }
+  });
 
   it('shows a cluster: phase, servers, lag, conditions, backups, events', async () => {
     await open();
