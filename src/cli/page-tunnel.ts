@@ -24,12 +24,9 @@ export async function openPageTunnel(
   const forward = async (socket: Socket): Promise<void> => {
     const remote = await dial();
     remote.on('error', (error) => fail(socket, error));
+    socket.once('close', () => remote.destroy());
     if (socket.destroyed) remote.destroy();
-    else
-      socket
-        .once('close', () => remote.destroy())
-        .pipe(remote)
-        .pipe(socket);
+    else socket.pipe(remote).pipe(socket);
   };
   const fail = (socket: Socket, error: unknown): void => {
     if (!socket.destroyed) onError(errorMessage(error));
