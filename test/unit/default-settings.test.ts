@@ -139,11 +139,12 @@ describe('a cluster from before version 0.6.0', () => {
   it('keeps every setting when the operator applies a file', async () => {
     const swarm = await formerWorld();
     const access = portsOf(swarm, recordingOutput()).connect();
-    const { spec } = await validateSubmittedDocument(document({ primary: 'pg2' }), {
+    const { spec } = await validateSubmittedDocument(document({ primary: 'pg2' }), 'git', {
       store: swarm.store,
       swarm: access,
       images: { find: () => Promise.resolve(null) },
-      allowed: parseAllowlists({}, []),
+      allowed: parseAllowlists({ sources: 'cluster:orders' }, []),
+      operatorImage: 'pgswarm:dev',
     });
     expect(spec).to.deep.equal(formerSpec({ primary: 'pg2' }));
   });

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { validateDocument } from '../../src/adapters/files/documents';
 import { listRequiredSecrets } from '../../src/core/recovery/contents';
 import { checkAllowlists } from '../../src/core/spec/allowlists';
+import { readSpecDraft } from '../../src/core/spec/draft';
 import { restrictions } from '../support/restrictions';
 import { applySpecDefaults } from '../../src/core/spec/defaults';
 import { type PostgresCluster } from '../../src/core/spec/generated';
@@ -49,7 +50,7 @@ describe('the secrets of a spec', () => {
         ({ path }) => path.replaceAll(/\[\d+\]/g, '.*') === pattern,
       );
       expect(references, 'listSecretReferences').to.have.length.above(0);
-      const refused = checkAllowlists(file.spec, restrictions());
+      const refused = checkAllowlists(readSpecDraft(file.spec), restrictions());
       const required = listRequiredSecrets(spec).map(({ name }) => name);
       for (const { name, path, file: mounted } of references) {
         const keys = path.split(/[.[\]]+/).filter((key) => key !== '');
