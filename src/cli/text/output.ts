@@ -201,7 +201,8 @@ export const wrapText = (text: string, indent: number): string =>
 function wrapLine(text: string, indent: number): string {
   if (text === '') return '';
   const lines = [''];
-  for (const word of text.split(' ')) {
+  // A quoted command stays on one line, so that it can be copied.
+  for (const word of text.split(/(?<!`pgswarm(?= )[^`]*) /)) {
     const line = lines.at(-1) ?? '';
     const longer = line === '' ? word : `${line} ${word}`;
     if (line !== '' && printedLength(longer) > wrapWidth() - indent) lines.push(word);
