@@ -314,6 +314,7 @@ export const findPrimaryMismatch = ({ conditions }: ClusterStatus): Condition | 
 
 /** Condition reasons that require user intervention. */
 const BLOCKING_REASONS: ReadonlySet<Reason> = new Set([
+  'DatabaseNotFound',
   'Fenced',
   'HbaRefused',
   'ImageUnsuitable',

@@ -137,6 +137,7 @@ function assignmentFromRecord(view: ClusterView, server: ServerView): Assignment
       ...buildKeySettings(view),
       ...(runsRestoredCopy(state, server.name) ? { isIsolated: true } : {}),
     },
+    ...((spec.bootstrap?.restore ?? spec.bootstrap?.import) && { hasInheritedData: true }),
     generation: view.generation,
     // After a restart, an instance manager no longer knows which lease extensions it granted.
     // Before promoting its server, it must therefore wait for the longest possible lease to expire.

@@ -331,7 +331,7 @@ function simulateDeclaredObjects(
   { declared }: Report,
 ): Pick<Report, 'declared'> {
   const { logins } = state;
-  if ((spec.roles ?? spec.databases ?? logins) === undefined) return {};
+  if ((spec.roles ?? spec.databases ?? logins ?? declared) === undefined) return {};
   const done = logins === undefined ? {} : { loginsDone: JSON.stringify(logins) };
   return { declared: { problem: null, passwordsChanged: [], ...declared, ...done, isDone: true } };
 }

@@ -1,4 +1,8 @@
-import { type LoginRotations, type TruncatedNameList } from './postgres/types';
+import {
+  type LoginRotations,
+  type MissingDatabase,
+  type TruncatedNameList,
+} from './postgres/types';
 import { type KnownOffSiteDamage, type RestoreDrillFinding } from './remote/types';
 import { type ArchivePausesByServer } from './archive/types';
 import {
@@ -164,6 +168,8 @@ export interface ClusterState {
    * progress or the servers have not switched to the new keys yet.
    */
   readonly key?: string;
+  /** The declared databases that a primary last reported as missing; absent if none. */
+  readonly missingDatabases?: readonly MissingDatabase[];
   /** While set, the operator takes no action but continues to grant leases. */
   readonly paused: ClusterPause | null;
   /** The rolling restart in progress. */

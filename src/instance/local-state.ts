@@ -376,11 +376,14 @@ export class LocalState {
   /** Whether reconciliation of roles and databases has been attempted for the current spec. */
   get areDeclaredMade(): boolean {
     const { declared, assignment } = this.#values;
-    const { roles, databases, logins } = assignment?.settings ?? {};
-    if ((roles ?? databases ?? logins) === undefined) return true;
-    const of = declared?.settings;
-    return (
-      of !== undefined && isSame([of.roles, of.databases, of.logins], [roles, databases, logins])
+    const { roles, databases, logins, owner, database } = assignment?.settings ?? {};
+    if (declared === null) {
+      return (roles ?? databases ?? logins ?? assignment?.hasInheritedData) === undefined;
+    }
+    const of = declared.settings;
+    return isSame(
+      [of.roles, of.databases, of.logins, of.owner, of.database],
+      [roles, databases, logins, owner, database],
     );
   }
 
@@ -414,16 +417,17 @@ export class LocalState {
   }
 
   #declared(): { readonly declared?: DeclaredObjectsReport } {
-    const { declared, assignment } = this.#values;
-    const { roles, databases, logins } = assignment?.settings ?? {};
-    if ((roles ?? databases ?? logins) === undefined) return {};
-    const { problem = null, passwordsChanged = [] } = declared ?? {};
-    const done = declared?.settings.logins;
+    const { declared } = this.#values;
+    const isDone = this.areDeclaredMade;
+    if (declared === null) {
+      return isDone ? {} : { declared: { isDone, problem: null, passwordsChanged: [] } };
+    }
+    const { settings, ...result } = declared;
+    const done = settings.logins;
     return {
       declared: {
-        isDone: this.areDeclaredMade,
-        problem,
-        passwordsChanged,
+        isDone,
+        ...result,
         ...(done === undefined ? {} : { loginsDone: JSON.stringify(done) }),
       },
     };

@@ -131,7 +131,7 @@ describe('an application that moves to pgswarm', function () {
     }
   });
 
-  it('cannot log in as postgres once that is disallowed, even if the pool has a connection', async () => {
+  it('cannot log in as postgres once that is disallowed, and loses its open session', async () => {
     const address = Object.assign(new URL(uri), { username: 'postgres', password: 'old-password' });
     const busy = new Client({ connectionString: address.href }).on('error', () => undefined);
     await busy.connect();
@@ -139,9 +139,8 @@ describe('an application that moves to pgswarm', function () {
       await busy.query('begin');
       superuser = '';
       await declare('pg2', '--wait=120');
-      await busy.query('commit');
       await eventually(async () => {
-        await busy.query('select 1');
+        expect(await busy.query('select 1').then(() => 'open', String)).to.match(/[Cc]onnection/);
         const outcome = await queryOnce(address.href, 'select 1').then(() => 'admitted', String);
         expect(outcome).to.match(/authentication failed|no such user/);
       });

@@ -8,6 +8,7 @@ import { PlainClient } from '../support/plain-client';
 import { queryOnce } from './clients-writing';
 import { Deployment } from './deployment';
 import { SHOP, startShopDatabase, stopShopDatabase, writeImportFile } from './shop-database';
+import { Terminal } from './terminal';
 
 const CLUSTER = 'shop';
 const { network: NETWORK, service: OLD_SERVICE, sourcePort: SOURCE_PORT } = SHOP;
@@ -239,5 +240,33 @@ describe('an import on a real Swarm', function () {
     execFileSync('sh', ['-c', 'mkdir "$0.d" && tar -xf "$0" -C "$0.d"', file]);
     await deployment.mustPgswarm('load', CLUSTER, `${file}.d`, '--database=directory');
     expect(await contents('directory')).to.deep.equal(expected);
+  });
+
+  it('reports a dropped database, and prints commands that recover it or create it empty', async () => {
+    const dropAndRun = async (index: number): Promise<void> => {
+      const drop = ['-d', 'postgres', '-c', 'drop database shop with (force)'];
+      await deployment.mustPgswarm('psql', CLUSTER, '--superuser', '--', ...drop);
+      const untilMissing = async (isMissing: boolean): Promise<unknown> =>
+        await deployment.until(
+          CLUSTER,
+          'the check of the databases',
+          ({ conditions }) =>
+            conditions.some(({ reason }) => reason === 'DatabaseNotFound') === isMissing,
+        );
+      await untilMissing(true);
+      const text = await deployment.mustPgswarm('status', CLUSTER);
+      const command = [...text.matchAll(/`(pgswarm (?:dump|psql) .*?)`/g)][index]?.[1] ?? 'false';
+      await new Terminal(deployment).type(command);
+      await untilMissing(false);
+    };
+    await deployment.mustPgswarm('backup', CLUSTER);
+    await queryOnce(uri(6462), 'create table coupons as select 7 as id');
+    await dropAndRun(0);
+    expect(await queryOnce(uri(6462), 'table coupons')).to.deep.equal([{ id: 7 }]);
+    expect(await deployment.mustPgswarm('events', CLUSTER)).to.include('shop was dropped');
+    await dropAndRun(1);
+    expect(await queryOnce(uri(6462), "select to_regclass('coupons') as name")).to.deep.equal([
+      { name: null },
+    ]);
   });
 });

@@ -53,7 +53,7 @@ describe('passwords in existing data', () => {
       machine: server.address,
       secretsDirectory,
       state: { values, set: (changes: object) => Object.assign(values, changes) },
-      loadingDatabase: () => null,
+      postgres: { report: { state: 'primary' } },
       log: createLogger({ silent: true }),
     } as unknown as DeclaredObjectsReconcilerOptions;
     const secrets = new ClusterKeys(

@@ -9,6 +9,7 @@ import { expect } from 'chai';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { CLOCK, RestoringServer } from './support/restoring-server';
 
+const SHOP = { name: 'shop', owner: 'app', connectionLimit: -1, extensions: [] };
 const COUNT = 'select count(*) from goods';
 
 describe('a restore to just before DROP DATABASE', function () {
@@ -18,6 +19,7 @@ describe('a restore to just before DROP DATABASE', function () {
   let time = '';
   let lsn = '';
   let xid = '';
+  let reportedLsn = '';
 
   const inShop = (text: string): string =>
     execFileSync(
@@ -31,12 +33,12 @@ describe('a restore to just before DROP DATABASE', function () {
 
   before(async function () {
     if (binDirectory === '' || runAs() === null) this.skip();
-    server = await RestoringServer.begin(binDirectory);
+    server = await RestoringServer.begin(binDirectory, { databases: [SHOP] });
     cleanUp.push(async () => await server.end());
     const { pg1 } = server;
     await pg1.sql('create extension pg_walinspect');
     await pg1.sql('create table other (n int)');
-    await pg1.sql('create database shop');
+    await server.leader.until('pg1', ({ declared }) => declared?.isDone === true);
     inShop('create table goods as select generate_series(1, 1000) as n');
     await server.backUp();
     inShop('insert into goods select generate_series(1001, 2000)');
@@ -51,6 +53,11 @@ describe('a restore to just before DROP DATABASE', function () {
         where resource_manager = 'Heap' and record_type = 'INPLACE' order by 1 limit 1`,
     );
     await pg1.sql('insert into other values (2)');
+    const { report } = await server.leader.until(
+      'pg1',
+      ({ declared }) => declared?.missingDatabases !== undefined,
+    );
+    reportedLsn = report.declared?.missingDatabases?.[0]?.dropLsn ?? '';
   });
 
   after(async () => {
@@ -60,6 +67,7 @@ describe('a restore to just before DROP DATABASE', function () {
   for (const { name, target } of [
     { name: 'a time', target: () => ({ time }) },
     { name: 'an LSN', target: () => ({ lsn }) },
+    { name: 'the LSN in the status', target: () => ({ lsn: reportedLsn, exclusive: true }) },
     { name: 'the transaction itself', target: () => ({ xid, exclusive: true }) },
   ]) {
     it(`recovers all rows when the target is ${name}`, async () => {

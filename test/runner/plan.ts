@@ -50,7 +50,7 @@ const SWARM_ADAPTERS = words('root-key store swarm');
 const VERSION_SENSITIVE = words(`
   rejoin backup instance logical-slots logical-replication-switchover import load-file load-properties restore-in-place
   tablespaces-restored settings standby-timeline contents restore-subscriptions restore-summaries
-  incremental logical-replication declared roles every-parameter parameter-forms diverged-wal
+  incremental logical-replication declared declared-record roles every-parameter parameter-forms diverged-wal
   rewind-after-crash fill-segment major-upgrade-obstacles monitoring activity hba-lines wal-check
   restore restore-unstartable reserved-timeline streamed-dump dump-search
 `);

@@ -35,6 +35,17 @@ describe('the consequences of a spec change', () => {
     });
   }
 
+  it('a removed role is locked, unless it becomes the owner', () => {
+    const role = { password: 'none', memberOf: [], connectionLimit: -1, settings: {} } as const;
+    const before = spec({ roles: [{ ...role, name: 'shop' }] });
+    expect(texts(before, spec()).join()).to.match(
+      /^note: role shop will no longer be able to log in/,
+    );
+    expect(texts(before, spec({ postgres: { ...before.postgres, owner: 'shop' } }))).to.deep.equal([
+      'note: the former owner app can still log in. When it is no longer used, run: ALTER ROLE "app" NOLOGIN',
+    ]);
+  });
+
   it('a change of primary has none', () =>
     expect(texts(spec(), spec({ primary: 'pg2' }))).to.deep.equal([]));
 

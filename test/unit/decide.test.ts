@@ -1685,6 +1685,25 @@ const CASES: readonly Case[] = [
     because: /earlier version.*pgswarm upgrade orders$/,
   },
   {
+    name: 'the primary reports that a declared database was dropped',
+    situation: withReport(withMaps, 'pg1', {
+      declared: {
+        isDone: true,
+        problem: null,
+        passwordsChanged: [],
+        missingDatabases: [{ name: 'maps' }],
+      },
+    }),
+    rule: 'databases-record',
+    because: /^database maps was dropped or renamed/,
+  },
+  {
+    name: 'a new primary has not checked a missing database yet',
+    situation: withState(pair, { missingDatabases: [{ name: 'app', dropLsn: '0/30' }] }),
+    rule: 'databases-missing',
+    because: /^database app was dropped\. To recover it/,
+  },
+  {
     name: 'all declared databases exist',
     situation: withReport(withMaps, 'pg1', {
       declared: { isDone: true, problem: null, passwordsChanged: [] },

@@ -109,13 +109,20 @@ describe('declared roles and databases', () => {
     expect(buildDatabaseStatements(database, undefined)).to.deep.equal([
       'create database "shop" owner "shop" connection limit -1',
     ]);
-    const seen = { name: 'shop', owner: 'app', connectionLimit: 5, locale: 'C', settings: [] };
+    const seen = {
+      oid: 1,
+      name: 'shop',
+      owner: 'app',
+      connectionLimit: 5,
+      locale: 'C',
+      settings: [],
+    };
     expect(buildDatabaseStatements(database, seen)).to.deep.equal([
       'alter database "shop" owner to "shop"',
       'alter database "shop" connection limit -1',
     ]);
     expect(
-      buildDatabaseStatements(database, { ...database, locale: 'C', settings: [] }),
+      buildDatabaseStatements(database, { ...database, oid: 1, locale: 'C', settings: [] }),
     ).to.deep.equal([]);
     expect(buildExtensionStatements(database, [{ name: 'plpgsql', version: '1.0' }])).to.deep.equal(
       ['create extension "citext" cascade'],
@@ -127,7 +134,7 @@ describe('declared roles and databases', () => {
 
   it('applies database settings and resets only those that pgswarm set', () => {
     const database = { name: 'logs', owner: 'shop', connectionLimit: -1, extensions: [] };
-    const seen = { ...database, locale: 'C', settings: ['work_mem=64MB'] };
+    const seen = { ...database, oid: 1, locale: 'C', settings: ['work_mem=64MB'] };
     const settings = { Synchronous_Commit: 'local' };
     const note = '{"memberOf":[],"settings":["synchronous_commit"]}';
     expect(buildDatabaseSettingStatements(database, seen)).to.deep.equal([]);

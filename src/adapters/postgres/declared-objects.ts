@@ -12,10 +12,13 @@ import {
   type InstalledExtension,
   type ObservedRole,
 } from '../../core/postgres/declared';
+import { listLeftoverRoles, type DeclaringCluster } from '../../core/postgres/declared-record';
+import { type MissingDatabase } from '../../core/postgres/types';
 import { errorMessage } from '../../core/errors';
 import { LOGIN_DISABLED_MARKER } from '../../core/postgres/logins';
 import { DISABLE_TIMESCALEDB_SQL } from '../../core/postgres/timescaledb';
 import { type DatabaseSpec, type RoleSpec } from '../../core/spec/spec';
+import { lockRemovedRoles, recordDatabases, type RecordSession } from './declared-record';
 import { queryRows, StatementRunner } from './statement-runner';
 import { withLocalConnection, type LocalPostgresAddress } from './local-connection';
 import { verifierMatchesPassword, buildScramVerifier } from './scram';
@@ -31,6 +34,9 @@ export interface DeclaredDatabaseObjects {
    * were not derived from this cluster's keys.
    */
   readonly keepsPasswords?: boolean;
+  readonly cluster?: DeclaringCluster;
+  /** The location of pg_waldump, which finds the point at which a database was dropped. */
+  readonly binDirectory?: string;
 }
 
 export interface ObjectReconciliationResult {
@@ -43,7 +49,17 @@ export interface ObjectReconciliationResult {
   readonly passwordsChanged: readonly string[];
   /** The statements that were applied. */
   readonly done: readonly string[];
+  readonly missingDatabases?: readonly MissingDatabase[];
+  readonly leftoverRoles?: readonly string[];
 }
+
+const UNNAMED_CLUSTER: DeclaringCluster = {
+  id: '',
+  generation: 0,
+  owner: 'postgres',
+  database: 'postgres',
+  hasInheritedData: false,
+};
 
 /** Role setting that stores a digest of the password verifier set by pgswarm. */
 const VERIFIER_SETTING = 'pgswarm.verifier';
@@ -61,11 +77,14 @@ interface RoleRow extends ObservedRole {
 
 export async function reconcileDeclaredObjects(
   address: LocalPostgresAddress,
-  { roles, databases, passwordOf, keepsPasswords = false }: DeclaredDatabaseObjects,
+  objects: DeclaredDatabaseObjects,
 ): Promise<ObjectReconciliationResult> {
+  const { roles, passwordOf, keepsPasswords = false, cluster = UNNAMED_CLUSTER } = objects;
   return await withLocalConnection(address, async (connection) => {
     const changes = new StatementRunner(connection);
     const passwordsChanged: string[] = [];
+    const session = { connection, changes, cluster };
+    const record = await lockRemovedRoles(session, namesOf(roles));
     const before = await queryRows<RoleRow>(connection, LIST_ROLES_SQL);
     for (const role of roles) await changes.runEach(buildRoleStatements(role, found(before, role)));
     const observedRoles = await queryRows<RoleRow>(connection, LIST_ROLES_SQL);
@@ -83,20 +102,45 @@ export async function reconcileDeclaredObjects(
       if (keepsPasswords) await changes.runEach(markSecretStatements(role, observed));
       if (isSetByUser) passwordsChanged.push(role.name);
     }
-    const observedDatabases = await queryRows<ObservedDatabase>(connection, LIST_DATABASES_SQL);
-    for (const database of databases) {
-      const observed = found(observedDatabases, database);
-      await changes.runEach(buildDatabaseStatements(database, observed));
-      await changes.runInTransaction(buildDatabaseSettingStatements(database, observed));
-      changes.problems.push(
-        ...[describeLocaleMismatch(database, observed)].filter((each) => each !== null),
-      );
-    }
-    for (const database of databases) await ensureExtensions(address, database, changes);
+    const missingDatabases = await ensureDatabases(address, session, objects);
+    const leftoverRoles = listLeftoverRoles(record, observedRoles, cluster);
     const [problem = null] = changes.problems;
-    return { problem, passwordsChanged, done: changes.done };
+    return {
+      problem,
+      passwordsChanged,
+      done: changes.done,
+      ...(missingDatabases.length === 0 ? {} : { missingDatabases }),
+      ...(leftoverRoles.length === 0 ? {} : { leftoverRoles }),
+    };
   });
 }
+
+/** Returns the missing databases, which are not created. */
+async function ensureDatabases(
+  address: LocalPostgresAddress,
+  session: RecordSession,
+  { databases: declared, binDirectory }: DeclaredDatabaseObjects,
+): Promise<readonly MissingDatabase[]> {
+  const { connection, changes } = session;
+  // A database that is dropped after this query is not created, because it appears to exist.
+  const observedDatabases = await queryRows<ObservedDatabase>(connection, LIST_DATABASES_SQL);
+  const missing = await recordDatabases(session, namesOf(declared), binDirectory);
+  const databases = declared.filter((database) => found(missing, database) === undefined);
+  for (const database of databases) {
+    const observed = found(observedDatabases, database);
+    await changes.runEach(buildDatabaseStatements(database, observed));
+    if (observed === undefined) await recordDatabases(session, namesOf(declared), binDirectory);
+    await changes.runInTransaction(buildDatabaseSettingStatements(database, observed));
+    changes.problems.push(
+      ...[describeLocaleMismatch(database, observed)].filter((each) => each !== null),
+    );
+  }
+  for (const database of databases) await ensureExtensions(address, database, changes);
+  return missing;
+}
+
+const namesOf = (objects: readonly { readonly name: string }[]): readonly string[] =>
+  objects.map(({ name }) => name);
 
 const isInherited = ({ passwordSecret }: RoleSpec, { verifier, settings }: RoleRow): boolean =>
   passwordSecret === undefined && verifier !== null && !settings.includes(SECRET_MARKER);

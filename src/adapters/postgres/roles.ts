@@ -38,6 +38,11 @@ export interface DesiredRoles {
    * keys.
    */
   readonly keepsPasswords?: boolean;
+  /**
+   * If true, the database is not created. The cluster file may then name the wrong owner too, so the
+   * record of the previous owner's password is kept.
+   */
+  readonly isDatabaseMissing?: boolean;
   /** The login roles used by endpoints. If omitted, existing endpoint roles are left unchanged. */
   readonly endpoints?: readonly EndpointLogin[];
 }
@@ -80,7 +85,14 @@ const REPLICATION_SETTINGS: Readonly<Record<string, string>> = {
 /** Creates or corrects the roles and the database. Writes nothing if they are already correct. */
 export async function ensureRoles(
   connection: LocalConnection,
-  { owner, database, passwords, endpoints, keepsPasswords }: DesiredRoles,
+  {
+    owner,
+    database,
+    passwords,
+    endpoints,
+    keepsPasswords,
+    isDatabaseMissing = false,
+  }: DesiredRoles,
 ): Promise<EnsureRolesResult> {
   const replication = await find(connection, REPLICATION_ROLE);
   const isOurs = verifierMatchesPassword(replication?.rolpassword ?? null, passwords.replication);
@@ -99,11 +111,13 @@ export async function ensureRoles(
           keepsPassword: keepsPasswords === true,
         });
   await ensureReplicationRole(connection, replication, isOurs ? null : passwords.replication);
-  await ensureSettings(connection, replication, {
-    ...REPLICATION_SETTINGS,
-    [OWNER_VERIFIER_SETTING]: nextVerifierDigest(passwords.owner, verifier, lastVerifierDigest),
-  });
-  await ensureDatabase(connection, database, owner);
+  await ensureSettings(connection, replication, REPLICATION_SETTINGS);
+  if (!isDatabaseMissing) {
+    await ensureSettings(connection, replication, {
+      [OWNER_VERIFIER_SETTING]: nextVerifierDigest(passwords.owner, verifier, lastVerifierDigest),
+    });
+    await ensureDatabase(connection, database, owner);
+  }
   if (endpoints !== undefined) await ensureEndpointRoles(connection, database, endpoints);
   return { isPasswordChanged: verifier === null && passwords.owner !== null };
 }

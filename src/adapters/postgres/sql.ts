@@ -265,7 +265,7 @@ select rolname as name, rolcanlogin as "canLogin", rolconnlimit as "connectionLi
          where setrole = r.oid and setdatabase = 0) as settings
   from pg_authid r`;
 export const LIST_DATABASES_SQL = `
-select datname as name, pg_get_userbyid(datdba) as owner, datconnlimit as "connectionLimit",
+select oid, datname as name, pg_get_userbyid(datdba) as owner, datconnlimit as "connectionLimit",
        -- PostgreSQL 17 renamed daticulocale to datlocale.
        coalesce(to_jsonb(d) ->> 'datlocale', to_jsonb(d) ->> 'daticulocale', datcollate) as locale,
        (select coalesce(json_agg(each), '[]') from pg_db_role_setting, unnest(setconfig) as each

@@ -82,6 +82,7 @@ const HEADLINES: Readonly<Record<ConditionType, Headlines>> = {
     fallback: 'database objects do not match the spec',
     reasons: {
       BeingMade: 'database objects are being reconciled',
+      DatabaseNotFound: 'a declared database is missing',
       LoadInterrupted: 'a database may be partly loaded',
       ReplicaIdentityMissing: 'a published table has no replica identity',
       SubscriptionLacksChanges: 'a subscription may be missing changes',

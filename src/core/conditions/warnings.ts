@@ -5,6 +5,7 @@ import { checkBackupListStaleness, checkRunningServers } from './evidence';
 import { listUsableBackups } from './recovery';
 import { currentLayout } from '../what-if/quorum-loss';
 import { buildQuorumWarning } from '../what-if/quorum-warning';
+import { describeLeftoverRoles } from '../postgres/declared-messages';
 import { describeDisabledSubscription } from '../restore/inherited-subscriptions';
 import { describeOutdatedRecoveryFile } from '../recovery/freshness';
 import { listEndpointWarnings } from '../endpoint/health';
@@ -42,6 +43,7 @@ export function collectWarnings(view: ClusterView): readonly ClusterWarning[] {
   const outdated = describeOutdatedRecoveryFile(view);
   return [
     ...checkDatabase(view),
+    ...checkLeftoverRoles(view),
     ...(spec.postgres.allowMd5Passwords === true ? [MD5_PASSWORDS] : []),
     ...view.servers.flatMap((server) => listServerWarnings(server, view)),
     ...checkFailover(view),
@@ -83,6 +85,13 @@ function checkDatabase({ primary, spec, state }: ClusterView): readonly ClusterW
       : 'If a cutover closed it, use the new cluster. Otherwise, run ALTER DATABASE … ALLOW_CONNECTIONS true.';
   const message = `Database ${spec.postgres.database} does not allow connections. ${advice}`;
   return [{ reason: 'DatabaseClosed', message }];
+}
+
+function checkLeftoverRoles({ primary }: ClusterView): readonly ClusterWarning[] {
+  const names = primary?.report?.declared?.leftoverRoles;
+  return names === undefined
+    ? []
+    : [{ reason: 'LeftoverRoles', message: describeLeftoverRoles(names) }];
 }
 
 const checkSubscriptions = ({ primary }: ClusterView): readonly ClusterWarning[] =>

@@ -22,6 +22,7 @@ export interface ObservedRole {
 }
 
 export interface ObservedDatabase {
+  readonly oid: number;
   readonly name: string;
   readonly owner: string;
   readonly connectionLimit: number;
@@ -59,10 +60,23 @@ export function buildRoleStatements(
 ): readonly string[] {
   const [name, limit] = [quoted(role.name), `connection limit ${role.connectionLimit}`];
   if (observed === undefined) return [`create role ${name} login ${limit}`];
-  const isNew = !observed.settings.some((setting) => setting.startsWith(`${GRANTS_SETTING}=`));
   return [
-    ...(isNew && !observed.canLogin ? [`alter role ${name} login`] : []),
+    ...(!hasManagedGrants(observed) && !observed.canLogin ? [`alter role ${name} login`] : []),
     ...(observed.connectionLimit === role.connectionLimit ? [] : [`alter role ${name} ${limit}`]),
+  ];
+}
+
+/** Whether a cluster file has declared the role, and pgswarm has not revoked its grants since. */
+export const hasManagedGrants = ({ settings }: ObservedRole): boolean =>
+  settings.some((setting) => setting.startsWith(`${GRANTS_SETTING}=`));
+
+/** Returns the statements that revoke everything that pgswarm has granted to a role. */
+export function buildRevocationStatements(observed: ObservedRole): readonly string[] {
+  const { name, connectionLimit } = observed;
+  const bare: RoleSpec = { name, connectionLimit, password: 'none', memberOf: [], settings: {} };
+  return [
+    ...buildRolePrivilegeStatements(bare, observed),
+    buildResetRoleSettingStatement(name, GRANTS_SETTING),
   ];
 }
 

@@ -144,8 +144,14 @@ function syncLoginStatements(
     return blocked === 'on' ? [`${alter} login`, mark] : [mark];
   }
   if (login !== undefined && (!login.canLogin || blocked === undefined)) return [];
-  return [`${alter} nologin`, buildRoleSettingStatement(name, BLOCKED_SETTING, 'on')];
+  return buildSecondLoginLockStatements(name);
 }
+
+/** Disables a second login until its base role can log in again. */
+export const buildSecondLoginLockStatements = (name: string): readonly string[] => [
+  `alter role ${quoteSqlIdentifier(name)} nologin`,
+  buildRoleSettingStatement(name, BLOCKED_SETTING, 'on'),
+];
 
 /**
  * Keeps the previous login's settings in sync with the base role, because clients can use that
@@ -262,18 +268,26 @@ export interface RoleWithVerifier extends ObservedRole {
 }
 
 /**
- * Pairs each role whose password has been rotated with its second login. The login must be a member
- * of the role. The login's settings alone do not prove the relationship, because any role can
- * change its own settings.
+ * The second login must be a member of the role. The login's settings alone do not prove the
+ * relationship, because any role can change its own settings.
  */
+export function findSecondLogin<Role extends ObservedRole>(
+  { name }: ObservedRole,
+  roles: readonly Role[],
+): Role | undefined {
+  const wanted = secondLoginName(name);
+  const second = roles.find((each) => each.name === wanted);
+  return second?.memberOf.includes(name) === true && !isForeign(second, name) ? second : undefined;
+}
+
+/** Pairs each role whose password has been rotated with its second login. */
 function findLoginPairs(
   roles: readonly RoleWithVerifier[],
 ): readonly (readonly [RoleWithVerifier, RoleWithVerifier])[] {
-  const byName = new Map(roles.map((role) => [role.name, role]));
+  const seconds = roles.filter((role) => valueOf(role, BASE_ROLE_SETTING) !== undefined);
   return roles.flatMap((base) => {
-    const second = byName.get(nameOf(base.name, 1));
-    if (second === undefined || isForeign(second, base.name)) return [];
-    return second.memberOf.includes(base.name) ? [[base, second] as const] : [];
+    const second = findSecondLogin(base, seconds);
+    return second === undefined ? [] : [[base, second] as const];
   });
 }
 

@@ -86,3 +86,12 @@ export interface LoginRotation {
 }
 
 export type LoginRotations = Readonly<Record<string, LoginRotation>>;
+
+/** A declared database that does not exist, and that pgswarm will not replace with an empty one. */
+export interface MissingDatabase {
+  readonly name: string;
+  /** The WAL record of the DROP DATABASE, if it was found. */
+  readonly dropLsn?: Lsn;
+  /** Present if the restored or imported data lacks the database. Lists those that the data has. */
+  readonly existing?: TruncatedNameList;
+}

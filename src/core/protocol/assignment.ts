@@ -46,6 +46,8 @@ export interface Assignment {
   readonly isDataDiscarded?: true;
   readonly task: AssignedTask;
   readonly settings: InstanceSettings;
+  /** Set if the cluster was restored or imported, so its data should contain `settings.database`. */
+  readonly hasInheritedData?: true;
   /** The spec generation from which the settings were derived. Older operators omit this field. */
   readonly generation?: number;
   /** The cluster's lease duration. An instance refuses promotion for this long after startup. */

@@ -1,5 +1,6 @@
 /** The parts of a report that describe PostgreSQL. */
 import type { Lsn } from '../postgres/lsn';
+import type { MissingDatabase } from '../postgres/types';
 import type { ServerProblem } from './problem';
 import { type Reason } from '../reasons';
 
@@ -44,6 +45,9 @@ export interface DeclaredObjectsReport {
    * none.
    */
   readonly loginsDone?: string;
+  readonly missingDatabases?: readonly MissingDatabase[];
+  /** The undeclared roles that can log in, and that were declared before 0.6.0 or in another cluster. */
+  readonly leftoverRoles?: readonly string[];
 }
 
 /** A subscription that was disabled when the cluster was restored from another cluster. */

@@ -1,11 +1,13 @@
 /** Rules that report on the declared roles, databases, publications and subscriptions. */
 import { PROTOCOL_0_2_0, PROTOCOL_0_3_0, type Report } from '../protocol';
 import { quoteSqlIdentifier } from '../postgres/declared';
+import { describeMissingDatabase } from '../postgres/declared-messages';
+import { type MissingDatabase } from '../postgres/types';
 import { formatResyncHint } from '../postgres/subscriptions';
 import { findSubscriptionDataLoss, type Subscription } from '../replication/lost-changes';
 import { type ClusterView } from '../situation';
 import { type ClusterState, type DataLoss } from '../state';
-import { rule, type Rule } from './rule';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { formatNameList } from '../postgres/contents';
 
 interface Difference {
@@ -26,10 +28,18 @@ function findUnsupportedFields(
     : null;
 }
 
+/** Even without lists, inherited data must be checked, and locking the last role can fail. */
+const isResultRequired = (
+  { roles, databases, bootstrap }: ClusterView['spec'],
+  { declared }: Report,
+): boolean =>
+  (roles ?? databases) !== undefined ||
+  (declared !== undefined && (bootstrap !== undefined || declared.problem !== null));
+
 function findDifference({ spec, primary }: ClusterView): Difference | null {
   const report = primary?.report ?? null;
   if (report === null || report.postgres.state !== 'primary') return null;
-  if (spec.roles === undefined && spec.databases === undefined) return null;
+  if (!isResultRequired(spec, report)) return null;
   const name = primary?.name ?? '';
   const unsupported = findUnsupportedFields(spec, report.protocol ?? 1);
   if (unsupported !== null) {
@@ -114,7 +124,53 @@ function describeMissingChanges(
   return `subscription ${name} may be missing changes: ${cause}. To resynchronize it, connect to database ${database}, run \`ALTER ${subscription} DISABLE\`, ${resyncHint}`;
 }
 
+/** The state record applies until a primary has checked the databases of the current spec. */
+function listMissingDatabases({ spec, state, primary }: ClusterView): readonly MissingDatabase[] {
+  const report = primary?.asPrimary == null ? undefined : primary.report?.declared;
+  const { missingDatabases = [] } = report?.isDone === true ? report : state;
+  const declared = [spec.postgres.database, ...(spec.databases ?? []).map(({ name }) => name)];
+  return missingDatabases.filter(({ name }) => declared.includes(name));
+}
+
+function describeMissingDatabaseChange(view: ClusterView): string | null {
+  const [before, after] = [view.state.missingDatabases ?? [], listMissingDatabases(view)];
+  const only = (these: typeof after, others: typeof after): typeof after =>
+    these.filter(({ name }) => others.every((other) => other.name !== name));
+  const changes = [
+    ...only(before, after).map(
+      ({ name }) => `database ${name} exists again or is no longer declared`,
+    ),
+    ...only(after, before).map((each) => describeMissingDatabase(each, view.spec)),
+  ];
+  return changes.length === 0 ? null : changes.join('; ');
+}
+
 export const databaseRules: readonly Rule[] = [
+  rule<readonly MissingDatabase[]>({
+    id: 'databases-missing',
+    section: 'servers',
+    about: 'A declared database was dropped, or the restored or imported data lacks it.',
+    when: (view) => {
+      const missing = listMissingDatabases(view);
+      return missing.length === 0 ? null : missing;
+    },
+    because: (missing, { spec }) =>
+      missing.map((each) => describeMissingDatabase(each, spec)).join('; '),
+    condition: { type: 'DatabasesReady', reason: 'DatabaseNotFound' },
+  }),
+  rule<string>({
+    id: 'databases-record',
+    section: 'servers',
+    about: 'Records that a declared database is missing, or is no longer missing.',
+    when: describeMissingDatabaseChange,
+    because: (message) => message,
+    steps: (message, view) => {
+      const { missingDatabases: _, ...state } = view.state;
+      const missingDatabases = listMissingDatabases(view);
+      const next = missingDatabases.length === 0 ? state : { ...state, missingDatabases };
+      return buildStateUpdateSteps(next, { summary: 'record the missing databases', message });
+    },
+  }),
   rule<Difference>({
     id: 'databases-differ',
     section: 'servers',

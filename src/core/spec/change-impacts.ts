@@ -27,6 +27,7 @@ export function listSpecChangeImpacts(before: Spec, after: Spec): readonly SpecC
     ...protectionReduced(before, after),
     ...storageChanged(before, after),
     ...portsChanged(before, after),
+    ...rolesRemoved(before, after),
     ...lockCapacityHalved(before, after),
     ...before.servers.flatMap((server) => serverChanged(server, after)),
     ...before.servers.flatMap((server) => locationChanged(server, after)),
@@ -100,6 +101,24 @@ function protectionReduced(before: Spec, after: Spec): readonly SpecChangeImpact
         ]
       : []),
   ];
+}
+
+function rolesRemoved(before: Spec, after: Spec): readonly SpecChangeImpact[] {
+  const isRemoved = (role: string): boolean =>
+    role !== after.postgres.owner && after.roles?.some(({ name }) => name === role) !== true;
+  const describe = (role: string): string =>
+    role === 'postgres'
+      ? 'role postgres will no longer be able to log in over the network, and those sessions will end'
+      : `role ${role} will no longer be able to log in, and its sessions will end. It loses the privileges from the file, and keeps its objects`;
+  const { owner } = before.postgres;
+  return [
+    ...(before.roles ?? []).flatMap(({ name }) => (isRemoved(name) ? [describe(name)] : [])),
+    ...(isRemoved(owner)
+      ? [
+          `the former owner ${owner} can still log in. When it is no longer used, run: ALTER ROLE "${owner}" NOLOGIN`,
+        ]
+      : []),
+  ].map(reversibleConsequence);
 }
 
 /** PostgreSQL 19 needs twice the value for the same number of locks. */

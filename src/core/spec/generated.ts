@@ -77,7 +77,7 @@ export interface PostgresCluster {
       owner?: string;
     };
     /**
-     * Login roles to create in addition to `postgres.owner`. Removing a role from the file does not drop it; use `DROP ROLE` to do so.
+     * Login roles to create in addition to `postgres.owner`. A role that is removed from the file can no longer log in, but is not dropped; use `DROP ROLE` to do so.
      *
      * @maxItems 200
      *

@@ -1,14 +1,21 @@
 /**
  * Reconciles the spec's roles and databases on the primary, after spec changes and periodically to
- * catch manual changes. It runs as a worker, because creating an extension can be slow.
+ * catch manual changes. It runs as a worker, because creating an extension can be slow. On a
+ * standby, it only ends the sessions of removed roles.
  */
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { deriveRolePassword } from '../../adapters/keys';
 import { reconcileDeclaredObjects } from '../../adapters/postgres/declared-objects';
+import { endLockedSessions } from '../../adapters/postgres/declared-record';
+import { withLocalConnection } from '../../adapters/postgres/local-connection';
 import { ensureLoginRoles } from '../../adapters/postgres/logins';
 import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
 import { type Log } from '../../adapters/log';
+import {
+  describeDeclaringCluster,
+  type DeclaringCluster,
+} from '../../core/postgres/declared-record';
 import { type ServerEnvironment } from '../../core/postgres/settings';
 import { type InstanceSettings } from '../../core/protocol';
 import { rolePasswordFileName } from '../../core/names';
@@ -26,6 +33,7 @@ export interface DeclaredObjectsReconcilerOptions {
   readonly machine: ServerEnvironment;
   readonly secrets: ServerSecrets;
   readonly secretsDirectory: string;
+  readonly binDirectory: string;
   readonly state: LocalState;
   readonly postgres: LocalPostgres;
   readonly log: Log;
@@ -60,31 +68,36 @@ export class DeclaredObjectsReconciler implements Worker {
    */
   isEnabled(): boolean {
     const { state, postgres } = this.#options;
-    return postgres.report.state === 'primary' && state.values.rolesEnsured !== null;
+    const { report } = postgres;
+    if (report.state === 'standby') return report.isWarm !== true;
+    return report.state === 'primary' && state.values.rolesEnsured !== null;
   }
 
   isDue(): boolean {
-    return !this.#options.state.areDeclaredMade || performance.now() >= this.#dueAtMs;
+    const { state, postgres } = this.#options;
+    const isOutdated = state.values.declared === null || !state.areDeclaredMade;
+    return (
+      (postgres.report.state === 'primary' && isOutdated) || performance.now() >= this.#dueAtMs
+    );
   }
 
   async run(): Promise<void> {
-    const settings = this.#options.state.values.assignment?.settings;
+    const { machine, state, postgres } = this.#options;
+    const { assignment } = state.values;
     // Wait until the password rotations found in the existing database have been merged into the
     // state record. Until then, the record may be outdated, and applying it could restore revoked
     // passwords.
-    if (settings?.inheritedPasswords === 'pending') return;
-    if (settings !== undefined) await this.#reconcile(settings);
+    if (assignment === null || assignment.settings.inheritedPasswords === 'pending') return;
+    const cluster = describeDeclaringCluster(assignment);
+    await (postgres.report.state === 'standby'
+      ? withLocalConnection(machine, (connection) => endLockedSessions(connection, cluster))
+      : this.#reconcile(assignment.settings, cluster));
     this.#dueAtMs = performance.now() + RECONCILE_INTERVAL_MS;
   }
 
-  async #reconcile(settings: InstanceSettings): Promise<void> {
-    const { machine, secrets, state, log } = this.#options;
+  async #reconcile(settings: InstanceSettings, cluster: DeclaringCluster): Promise<void> {
+    const { machine, secrets, binDirectory, state, log } = this.#options;
     const { roles = [], databases = [], logins = {} } = settings;
-    if (roles.length + databases.length + Object.keys(logins).length === 0) {
-      // Publications and subscriptions wait for this result, even if a list is present but empty.
-      state.set({ declared: { settings, problem: null, passwordsChanged: [] } });
-      return;
-    }
     const own = await this.#readPasswordSecrets(roles);
     const passwordOf = (role: string, number?: number): string =>
       own.get(role) ?? deriveRolePassword(secrets.control, role, number);
@@ -96,6 +109,8 @@ export class DeclaredObjectsReconciler implements Worker {
       roles: roles.map((role) => (shouldSkipPassword(role) ? { ...role, password: 'none' } : role)),
       databases,
       passwordOf,
+      cluster,
+      binDirectory,
       keepsPasswords: settings.inheritedPasswords !== undefined,
     });
     const changed = await ensureLoginRoles(machine, logins, passwordOf);
@@ -107,7 +122,7 @@ export class DeclaredObjectsReconciler implements Worker {
     if (problem !== null && problem !== state.values.declared?.problem) {
       log.warn('Could not reconcile a role or database declared in the cluster file', { problem });
     }
-    state.set({ declared: { settings, problem, passwordsChanged } });
+    state.set({ declared: { ...declared, settings, problem, passwordsChanged } });
   }
 
   /** Passwords by role name, omitting roles whose secret is not yet mounted. */

@@ -2,9 +2,11 @@
  * Creates database roles when a primary starts, and rechecks them periodically for manual changes.
  */
 import { deriveEndpointKey, deriveEndpointLogin } from '../../adapters/keys';
+import { isDatabaseMissing } from '../../adapters/postgres/declared-record';
 import { withLocalConnection } from '../../adapters/postgres/local-connection';
 import { reconcileRotationMarkers } from '../../adapters/postgres/logins';
 import { ensureRoles } from '../../adapters/postgres/roles';
+import { describeDeclaringCluster } from '../../core/postgres/declared-record';
 import { type ServerEnvironment } from '../../core/postgres/settings';
 import { getAssignedSettings } from './configuration';
 import { type ClusterKeys } from '../cluster-keys';
@@ -29,6 +31,7 @@ export async function reconcileRoles(dependencies: RoleDependencies): Promise<vo
   const { machine, secrets, state } = dependencies;
   const settings = getAssignedSettings(state);
   const { owner, database } = settings;
+  const cluster = describeDeclaringCluster({ ...state.values.assignment, settings });
   await withLocalConnection(machine, async (connection) => {
     const endpoints =
       settings.endpoint === undefined
@@ -41,7 +44,10 @@ export async function reconcileRoles(dependencies: RoleDependencies): Promise<vo
     const passwords = { replication, owner: isChanged ? null : secrets.owner };
     const keepsPasswords = settings.inheritedPasswords !== undefined;
     const desired = { owner, database, passwords, endpoints, keepsPasswords };
-    const result = await ensureRoles(connection, desired);
+    const result = await ensureRoles(connection, {
+      ...desired,
+      isDatabaseMissing: await isDatabaseMissing(connection, cluster),
+    });
     const loginsInData = await reconcileRotationMarkers(connection, settings);
     state.set({
       rolesEnsured: settings,

@@ -197,6 +197,7 @@ export async function startPostgres(
   const syncApplied = task === undefined ? null : renderSynchronousStandbyNames(sync);
   state.set({
     rolesEnsured: null,
+    declared: null,
     isPasswordChanged: null,
     settingsApplied: null,
     syncApplied,

@@ -165,7 +165,15 @@ export function createDatabaseWorkers(
     new ParameterLimitsMonitor({ state, postgres, machine, directory, binDirectory }),
     new ConsistencyPointMonitor({ environment, log, postgres, secrets, state }),
     new StandbyMonitor({ archive, postgres, state }),
-    new DeclaredObjectsReconciler({ machine, secrets, secretsDirectory, state, postgres, log }),
+    new DeclaredObjectsReconciler({
+      machine,
+      secrets,
+      secretsDirectory,
+      binDirectory,
+      state,
+      postgres,
+      log,
+    }),
     new LogicalReplicationReconciler({
       cluster,
       machine,
