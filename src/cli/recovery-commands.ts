@@ -26,7 +26,9 @@ export function createArchiveCommands(
 ): Command[] {
   return [
     createCommandWithHelp('archive')
-      .addArgument(new Argument('<ACTION>', 'pause or resume').choices(['pause', 'resume']))
+      .addArgument(
+        new Argument('<ACTION>', 'pause, resume or expire').choices(['pause', 'resume', 'expire']),
+      )
       .argument('<CLUSTER>', 'name of the cluster')
       .option('--server <SERVER>', 'pause or resume archiving only on this server')
       .addOption(
@@ -34,8 +36,13 @@ export function createArchiveCommands(
           .argParser(parseDurationOption)
           .default(30 * 60_000, '30m'),
       )
+      .option('--yes', 'with expire: do not ask for confirmation')
       .action(
-        async (action: 'pause' | 'resume', cluster: string, options: ArchiveCommandOptions) => {
+        async (
+          action: 'pause' | 'resume' | 'expire',
+          cluster: string,
+          options: ArchiveCommandOptions,
+        ) => {
           setExitCode(
             await lazyCommands.archive().ARCHIVE_SUBCOMMANDS[action](ports, cluster, options),
           );

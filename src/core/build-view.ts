@@ -13,6 +13,7 @@ import { serviceName } from './names';
 import { type ObservedSwarm } from './observation';
 import { REPORT_MAX_AGE_MS } from './protocol';
 import { omitsDurability, resolveReplication } from './replication/default-durability';
+import { withActiveRetention } from './retention/active-policy';
 import {
   type ClusterSnapshot,
   type ClusterView,
@@ -51,7 +52,7 @@ export function buildClusterView(situation: ClusterSnapshot, state: ClusterState
   const replication = omitsDurability(record.spec)
     ? resolveReplication(record.spec, state, observed?.nodes)
     : active.replication;
-  const spec = { ...withPostgresVersion(active, version), replication };
+  const spec = { ...withPostgresVersion(withActiveRetention(active, state), version), replication };
   const servers = spec.servers.map((server) => serverView(situation, state, server, swarm));
   let desired: DesiredSwarmState | null | undefined;
   return {

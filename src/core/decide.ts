@@ -43,6 +43,7 @@ import { scratchRestoreRules } from './rules/scratch-restores';
 import { switchoverRequestRules } from './rules/request';
 import { requestExpiryRules } from './rules/request-expiry';
 import { disasterRecoveryRules } from './rules/recovery';
+import { retentionRules } from './rules/retention';
 import { restoreRules } from './rules/restore';
 import { switchoverRules } from './rules/switchover';
 import {
@@ -100,6 +101,7 @@ export const RULES: readonly Rule[] = [
   ...diskSpaceRules,
   ...backupScheduleRules,
   ...backupRules,
+  ...retentionRules,
   ...scratchRestoreRules,
   ...drillScheduleRules,
   ...dumpLoadRules,
@@ -173,10 +175,12 @@ const isRollbackRule = (id: string): boolean => rollbackRules.some((rule) => rul
  * A cutover must end, because neither the source nor the cluster accepts clients until it does. A
  * pause does not stop the work that a server has begun, so its result is recorded too. Nor does it
  * stop commits, so a broken guarantee must be withdrawn while the primary can still report it, and
- * commits must not keep waiting for a standby that they can do without.
+ * commits must not keep waiting for a standby that they can do without. The servers keep deleting
+ * expired backups, so the policy in effect must be on record before an edit.
  */
 const mayActWhilePaused = (id: string, view: ClusterView): boolean =>
   (id === 'sync-change' && isWaitingInVain(view)) ||
+  (id === 'retention-record' && view.state.retention === undefined) ||
   ['cutover-found', 'cutover-revert', 'cutover-end'].includes(id) ||
   ['load-end', 'backup-end', 'rehearsal-end', 'sync-overridden'].includes(id) ||
   isRollbackRule(id);

@@ -49,7 +49,7 @@ export function planReconciliation(situation: ClusterSnapshot): ReconciliationPl
   for (let round = 0; round < ROUNDS_MAX; round += 1) {
     const decision = decide(now);
     for (const step of decision.steps) {
-      if (decision.rule !== 'members-record') {
+      if (!['members-record', 'retention-count'].includes(decision.rule)) {
         lines.push({ rule: decision.rule, text: describeStep(step) });
       }
       if (step.kind === 'update-service' && step.service.isEndpoint !== true) {

@@ -339,6 +339,7 @@ type WarningReason =
   | 'ClientsWaiting'
   | 'DataInMemory'
   | 'DeletionsPostponed'
+  | 'RetentionChangePending'
   | 'DatabaseClosed'
   | 'LeftoverRoles'
   | 'LoginBlocked'

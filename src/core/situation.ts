@@ -43,8 +43,8 @@ export interface ClusterSnapshot {
 export interface ClusterView {
   readonly situation: ClusterSnapshot;
   /**
-   * The spec, with its servers, durability, storage locations and major version replaced by the
-   * ones currently in use. For the declared values, see `situation.record`.
+   * The spec, with its servers, durability, storage locations, retention and major version replaced by
+   * the ones currently in use. For the declared values, see `situation.record`.
    */
   readonly spec: Spec;
   readonly generation: number;

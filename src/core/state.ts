@@ -31,6 +31,7 @@ import {
 } from './major-upgrade/types';
 import { type CancelledRequest } from './operations/kinds';
 import { type ConfirmedLsns, type WalPosition } from './replication/types';
+import { type ActiveRetention } from './retention/types';
 import {
   type FileSource,
   type DelayedStandbySpec,
@@ -197,6 +198,8 @@ export interface ClusterState {
    * includes suspended schedules.
    */
   readonly scheduleFailures?: readonly ScheduleFailure[];
+  /** The retention policy in effect. Read it with `getActiveRetention`. Absent before 0.6.0. */
+  readonly retention?: ActiveRetention;
   /** The requested or running restore drill or preview. */
   readonly rehearsal: ScratchRestoreTask | null;
   readonly lastDrill: ScratchRestoreResult | null;

@@ -115,6 +115,7 @@ export const DOCUMENTED_COMMANDS: Readonly<Record<string, readonly string[]>> = 
     'pgswarm archive pause orders --for 2h',
     'pgswarm archive pause orders --server pg2 --for 2h',
     'pgswarm archive resume orders',
+    'pgswarm archive expire orders',
     'pgswarm backup orders',
     'pgswarm backup orders --incremental',
     'pgswarm backup orders --plain --max-rate 50MB',

@@ -15,22 +15,32 @@ describe('the consequences of a spec change', () => {
     name: string;
     from: RetentionSpec;
     to: RetentionSpec;
-    isFinal: boolean;
+    isStricter: boolean;
   }[] = [
-    { name: 'unchanged', from: rules(3, null), to: rules(3, null), isFinal: false },
-    { name: 'the first rule', from: rules(null, null), to: rules(3, null), isFinal: true },
-    { name: 'fewer', from: rules(3, null), to: rules(2, null), isFinal: true },
-    { name: 'more', from: rules(2, null), to: rules(3, null), isFinal: false },
-    { name: 'the only rule removed', from: rules(2, null), to: rules(null, null), isFinal: false },
-    { name: 'one of two rules removed', from: rules(2, DAY_MS), to: rules(2, null), isFinal: true },
-    { name: 'a second rule added', from: rules(2, null), to: rules(2, DAY_MS), isFinal: false },
-    { name: 'a shorter time', from: rules(2, DAY_MS), to: rules(2, 1000), isFinal: true },
+    { name: 'unchanged', from: rules(3, null), to: rules(3, null), isStricter: false },
+    { name: 'the first rule', from: rules(null, null), to: rules(3, null), isStricter: true },
+    { name: 'fewer', from: rules(3, null), to: rules(2, null), isStricter: true },
+    { name: 'more', from: rules(2, null), to: rules(3, null), isStricter: false },
+    {
+      name: 'the only rule removed',
+      from: rules(2, null),
+      to: rules(null, null),
+      isStricter: false,
+    },
+    {
+      name: 'one of two rules removed',
+      from: rules(2, DAY_MS),
+      to: rules(2, null),
+      isStricter: true,
+    },
+    { name: 'a second rule added', from: rules(2, null), to: rules(2, DAY_MS), isStricter: false },
+    { name: 'a shorter time', from: rules(2, DAY_MS), to: rules(2, 1000), isStricter: true },
   ];
-  for (const { name, from, to, isFinal } of retention) {
+  for (const { name, from, to, isStricter } of retention) {
     it(`retention: ${name}`, () => {
       const of = (retention: RetentionSpec): Spec => spec({ backup: { retention, schedules: [] } });
       expect(listSpecChangeImpacts(of(from), of(to)).map((each) => each.isFinal)).to.deep.equal(
-        isFinal ? [true] : [],
+        isStricter ? [false] : [],
       );
     });
   }

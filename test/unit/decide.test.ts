@@ -37,6 +37,7 @@ import { type ScheduleSpec, type Spec, type SubscriptionSpec } from '../../src/c
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { type VolumeSpace } from '../../src/core/storage/types';
 import {
+  afterRecord,
   empty,
   round,
   running,
@@ -993,6 +994,24 @@ const CASES: readonly Case[] = [
       { archive: { ...ARCHIVE, window: { ...BROKEN, because: null, isDisturbed: false } } },
     ),
     rule: 'steady',
+  },
+  {
+    name: 'the retention policy has become stricter',
+    situation: withSpec(pair, {
+      backup: { retention: { keep: 1, maxAgeMs: null }, schedules: [] },
+    }),
+    rule: 'retention-record',
+    because: /takes effect in 24 hours \(retained: everything → the newest 1\)/,
+  },
+  {
+    name: 'a new leader finds a pending retention policy',
+    situation: {
+      ...afterRecord(
+        withSpec(pair, { backup: { retention: { keep: 1, maxAgeMs: null }, schedules: [] } }),
+      ),
+      leaderEpoch: 2,
+    },
+    rule: 'retention-count',
   },
   {
     name: 'a cluster with a schedule has no backup',

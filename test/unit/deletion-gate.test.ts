@@ -61,8 +61,8 @@ class World {
   #segment = -2;
   #history: readonly ClockReading[] = [];
 
-  constructor(rules: RetentionSpec, own: OffSiteRetentionSpec) {
-    this.#policy = { rules, offSiteRules: mergeOffSiteRetention(rules, own)! };
+  constructor(rules: RetentionSpec, own: OffSiteRetentionSpec | undefined) {
+    this.#policy = { rules, offSiteRules: mergeOffSiteRetention(rules, own) };
   }
 
   get backups(): readonly Taken[] {
@@ -91,13 +91,14 @@ class World {
       store.backups = this.backups;
       store.inventory = mergeSegmentInventories(store.inventory, local.inventory);
     }
+    const storeRules = this.#policy.offSiteRules ?? this.#policy.rules;
     const time = { leaderMs, clockHistory: this.#history };
     await local.prune({
       ...this.#policy,
       ...time,
-      storedOffSite: isStoreUp ? store.describe(this.#policy.offSiteRules) : undefined,
+      storedOffSite: isStoreUp ? store.describe(storeRules) : undefined,
     });
-    if (isStoreUp) await store.prune({ rules: this.#policy.offSiteRules, ...time }, local.ids);
+    if (isStoreUp) await store.prune({ rules: storeRules, ...time }, local.ids);
   }
 }
 
@@ -179,6 +180,36 @@ describe('the deletion gate', () => {
       await fc.assert(property, { numRuns: 40 });
     }).timeout(60_000);
   }
+
+  it('keeps every moment of the last week restorable under the default policy', async () => {
+    const rules = { keep: 2, maxAgeMs: 7 * DAY_MS };
+    const step = fc.record<Step>({
+      hours: fc.constantFrom(0.1, 0.1, 5, 24, 24, 24, 100),
+      takes: fc.constantFrom('full', 'full', 'full', 'incremental', 'dump', 'nothing'),
+      isStoreUp: fc.boolean(),
+    });
+    const lives = fc.array(step, { minLength: 15, maxLength: 40, size: 'max' });
+    const ownPolicies = fc.option(windows, { nil: undefined, freq: 2 });
+    let expired = 0;
+    const property = fc.asyncProperty(lives, ownPolicies, async (life, own) => {
+      const world = new World(rules, own);
+      const taken = new Set<Taken>();
+      for (const each of [DAILY, ...life]) {
+        await world.step(each);
+        for (const backup of world.local.backups) if (backup.wal !== null) taken.add(backup);
+        const isOld = ({ stoppedAt }: Taken) => Date.parse(stoppedAt) <= serverMs - 7 * DAY_MS;
+        const week = [...taken].slice(Math.max(0, [...taken].findLastIndex(isOld)));
+        const wal = [{ ...world.local.inventory.at(-1)!, from: week[0]!.segment }];
+        for (const copy of each.isStoreUp ? [world.local, world.store] : [world.local]) {
+          expect(copy.ids).to.include.members(week.flatMap(({ id, parent }) => [id, parent ?? id]));
+          expect(subtractSegmentInventory(wal, copy.inventory)).to.deep.equal([]);
+        }
+      }
+      expired += [...taken].filter((each) => !world.backups.includes(each)).length;
+    });
+    await fc.assert(property, { numRuns: 30 });
+    expect(expired).to.be.above(0);
+  }).timeout(60_000);
 
   it('leaves no backup without its WAL on a server that prunes after the store', async () => {
     const world = new World(ONE, MONTHLY);

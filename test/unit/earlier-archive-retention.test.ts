@@ -17,8 +17,9 @@ function keeping(keep: number | null): ClusterSnapshot {
     majorUpgrade,
     backups: [BACKUP],
   });
-  const backup = { ...upgraded.record.spec.backup, retention: { keep, maxAgeMs: null } };
-  return withSpec(upgraded, { backup });
+  const local = { keep, maxAgeMs: null };
+  const backup = { ...upgraded.record.spec.backup, retention: local };
+  return withSpec(withState(upgraded, { retention: { local } }), { backup });
 }
 
 describe('the retention of an earlier archive', () => {
@@ -26,12 +27,19 @@ describe('the retention of an earlier archive', () => {
     const forecast = (before: number | null, after: number): readonly string[] => {
       const next = keeping(after);
       const view = buildClusterView(next, next.state!);
-      return forecastDeletions(keeping(before).record.spec, view).map(({ text }) => text);
+      return forecastDeletions(keeping(before).record.spec, view);
     };
     expect(forecast(null, 1)).to.deep.equal([
       'the whole archive of PostgreSQL 16.5, up to backup old, will be deleted from the archive volumes',
     ]);
     expect([forecast(null, 2), forecast(1, 1)]).to.deep.equal([[], []]);
+  });
+
+  it('waits for the delay of a stricter policy', () => {
+    const orderOf = (cluster: ClusterSnapshot): unknown =>
+      findAssignment(buildClusterView(cluster, cluster.state!), 'pg1')?.upgradeFollowUp?.expired;
+    expect(orderOf(keeping(1))).to.deep.equal(['1']);
+    expect(orderOf({ ...keeping(1), state: keeping(2).state })).to.equal(undefined);
   });
 
   it('counts the backups that are too old for a report', () => {

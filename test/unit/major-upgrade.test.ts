@@ -472,6 +472,7 @@ describe('an upgrade that has not been accepted', () => {
     const backedUp = withReport(upgraded(), 'pg1', { backups: [BACKUP] });
     const situation = withState(withSpec(backedUp, { backup: { ...backup, retention } }), {
       retiredSystems,
+      retention: { local: retention },
     });
     expect(assignmentOf(situation, 'pg1').upgradeFollowUp).to.not.have.property('expired');
     const accepted = { ...situation, state: acceptMajorUpgrade(situation.state!, situation.now) };
@@ -566,7 +567,10 @@ describe('the expiry of a retired archive', () => {
     const expiredIfUndoneAfter = (ms: number): unknown => {
       const at = new Date(Date.parse(BACKUP.stoppedAt) + ms).toISOString();
       const retiredSystems = [{ systemIdentifier: NEW, at, hasDumps: false }];
-      const undone = withState(withSpec(situation, { backup }), { retiredSystems });
+      const undone = withState(withSpec(situation, { backup }), {
+        retiredSystems,
+        retention: { local: backup.retention },
+      });
       return assignmentOf(undone, 'pg1').upgradeFollowUp?.expired;
     };
     expect([1000, -1000].map(expiredIfUndoneAfter)).to.deep.equal([undefined, [NEW]]);

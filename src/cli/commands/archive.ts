@@ -1,11 +1,16 @@
 /**
- * `pgswarm archive pause` and `pgswarm archive resume`. Archiving can be paused only for a limited
- * time, because WAL accumulates on the data volumes in the meantime.
+ * `pgswarm archive pause`, `resume` and `expire`. Archiving can be paused only for a limited time,
+ * because WAL accumulates on the data volumes in the meantime.
  */
 import { MAX_ARCHIVE_PAUSE_MS } from '../../core/archive/pause';
 import { formatDuration } from '../../core/spec/quantities';
 import { setArchivePause, clearArchivePause } from '../../core/transitions/maintenance';
+import { describeRetention, findPendingRetention } from '../../core/retention/active-policy';
+import { forecastDeletions } from '../../core/retention/forecast';
 import { readActiveSpec } from '../cluster';
+import { requireConfirmation } from '../confirm';
+import { loadClusterWithReports } from '../operator/leader';
+import { describeUnlistedBackups } from '../text/unlisted-backups';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
@@ -15,6 +20,7 @@ export interface ArchiveCommandOptions {
   readonly server?: string;
   /** Duration of the pause, in milliseconds. */
   readonly for: number;
+  readonly yes?: boolean;
 }
 
 export async function runArchivePause(
@@ -66,6 +72,42 @@ export async function runArchiveResume(
   return EXIT_SUCCESS;
 }
 
+/** Ends the delay of a stricter retention policy. */
+async function runArchiveExpire(
+  ports: CliPorts,
+  cluster: string,
+  { server, yes }: Pick<ArchiveCommandOptions, 'server' | 'yes'>,
+): Promise<ExitCode> {
+  if (server !== undefined) {
+    const text = 'The retention policy applies to all servers. Omit --server.';
+    throw createCommandError('UsageError', text);
+  }
+  const { view } = await loadClusterWithReports(ports, cluster);
+  const retention = findPendingRetention(view)?.policy;
+  if (retention === undefined) {
+    ports.output.print(
+      'The declared retention policy is already in effect. To delete more, apply a stricter policy first.',
+    );
+    return EXIT_SUCCESS;
+  }
+  for (const text of forecastDeletions(view.spec, view)) ports.output.note(`warning: ${text}`);
+  const unlisted = describeUnlistedBackups(view);
+  if (unlisted !== null) {
+    ports.output.note(`warning: further backups may be deleted, because ${unlisted}.`);
+  }
+  if (yes !== true) {
+    const warning = `Cluster ${cluster} will retain only ${describeRetention(retention)}. The deletion of its other backups and WAL cannot be undone.`;
+    await requireConfirmation(ports, { warning, expectedInput: cluster });
+  }
+  await submitRequest(ports, cluster, {
+    verb: 'archive',
+    message: `${ports.user} ended the delay of the retention policy that retains ${describeRetention(retention)}`,
+    grant: (state) => ({ ...state, retention }),
+  });
+  ports.output.print(`The retention policy is now in effect. See: pgswarm backups ${cluster}`);
+  return EXIT_SUCCESS;
+}
+
 async function selectServers(
   ports: CliPorts,
   cluster: string,
@@ -77,4 +119,8 @@ async function selectServers(
     : [requireServer(spec, server).name];
 }
 
-export const ARCHIVE_SUBCOMMANDS = { pause: runArchivePause, resume: runArchiveResume };
+export const ARCHIVE_SUBCOMMANDS = {
+  pause: runArchivePause,
+  resume: runArchiveResume,
+  expire: runArchiveExpire,
+};

@@ -5,6 +5,7 @@ import { parseBackupWarnings } from '../../core/backup/warnings';
 import { buildBackupStatuses } from '../../core/backup/status';
 import { type BackupStatus, type ScheduleStatus, type ClusterStatus } from '../../core/status';
 import { findBackupResult } from '../../core/request-outcome';
+import { describePendingRetention } from '../../core/retention/active-policy';
 import { type ClusterState } from '../../core/state';
 import { recordBackupResult, recordBackupRequest } from '../../core/transitions/backups';
 import { readActiveSpec, readState } from '../cluster';
@@ -154,6 +155,8 @@ export async function runBackups(
   const { output } = ports;
   const unlisted = describeUnlistedBackups(view);
   if (unlisted !== null) output.note(`warning: the list may be incomplete, because ${unlisted}.`);
+  const pending = describePendingRetention(view);
+  if (pending !== null) output.note(`warning: ${pending}`);
   if (format !== undefined) output.print(serializeOutput(status.backups, format));
   else output.print(formatBackups(status, ports.now(), unlisted === null));
   return EXIT_SUCCESS;

@@ -31,6 +31,7 @@ import {
   describeFormerDefault,
   withFormerDefault,
 } from '../../core/replication/default-durability';
+import { RETENTION_DELAY_TEXT } from '../../core/retention/active-policy';
 import { forecastDeletions } from '../../core/retention/forecast';
 import { describeRoleChangeRisk } from '../../core/swarm/other-services';
 import { retryDuringElection } from '../election';
@@ -99,7 +100,9 @@ async function planFile(ports: CliPorts, file: string): Promise<FilePlan | null>
   );
   const deletions =
     proposal.present === null ? [] : forecastDeletions(proposal.present, known.view);
-  const consequences = [...proposal.consequences, ...deletions];
+  const consequences = proposal.consequences.concat(
+    deletions.map((text) => ({ isFinal: false, text: `after ${RETENTION_DELAY_TEXT}, ${text}` })),
+  );
   return { proposal: { ...proposal, consequences }, known, plan, expected };
 }
 

@@ -124,12 +124,13 @@ export const COMMAND_DESCRIPTIONS = {
   },
   archive: {
     description:
-      'Pauses or resumes WAL archiving, for example during maintenance on the archive volume. While archiving is paused, WAL accumulates on the data volume. The pause expires automatically.',
-    summary: 'pause or resume archiving',
+      'Pauses or resumes WAL archiving, for example during maintenance on the archive volume. While archiving is paused, WAL accumulates on the data volume. The pause expires automatically. A stricter retention policy deletes nothing for 24 hours; expire ends this delay, for example to free disk space.',
+    summary: 'pause or resume archiving, or expire backups now',
     examples: [
       'pgswarm archive pause orders',
       'pgswarm archive pause orders --server pg2 --for 2h',
       'pgswarm archive resume orders',
+      'pgswarm archive expire orders',
     ],
   },
   backup: {

@@ -11,6 +11,7 @@ import { describeOutdatedRecoveryFile } from '../recovery/freshness';
 import { listEndpointWarnings } from '../endpoint/health';
 import { describeUnavailableFailover } from '../failover/readiness';
 import { describeFormerDefault } from '../replication/default-durability';
+import { describePendingRetention } from '../retention/active-policy';
 import { type Reason } from '../reasons';
 
 export interface ClusterWarning {
@@ -49,6 +50,7 @@ export function collectWarnings(view: ClusterView): readonly ClusterWarning[] {
     ...checkFailover(view),
     ...checkSubscriptions(view),
     ...checkBackups(view),
+    ...checkRetention(view),
     ...checkDeletions(view),
     ...checkDataDisks(view),
     ...(outdated === null ? [] : [{ reason: 'RecoveryFileOutdated' as const, message: outdated }]),
@@ -107,6 +109,11 @@ const checkDataDisks = ({ servers }: ClusterView): readonly ClusterWarning[] =>
       reason: 'DataInMemory',
       message: `The data of ${name} is on a tmpfs, and will be lost when its node restarts. Set storage.data to a disk, and reclone the server.`,
     }));
+
+function checkRetention(view: ClusterView): readonly ClusterWarning[] {
+  const message = describePendingRetention(view);
+  return message === null ? [] : [{ reason: 'RetentionChangePending', message }];
+}
 
 const checkDeletions = ({ servers }: ClusterView): readonly ClusterWarning[] =>
   servers.flatMap(({ name, report }) =>

@@ -25,12 +25,12 @@ export function summarizeForRecovery({
   state,
   situation: { record, fingerprints },
 }: ClusterView): RecoveryFileExport['contents'] {
-  const { retention, ...remote } = spec.archive.remote ?? {};
+  const { retention, ...remote } = record.spec.archive.remote ?? {};
   const store = { ...remote, secret: undefined, bytesPerSecondMax: undefined };
   const servers = record.spec.servers.map(({ name, storage }) => serialize([name, storage]));
   return {
     servers: servers.toSorted().join(),
-    retention: serialize([spec.backup.retention, retention]),
+    retention: serialize([record.spec.backup.retention, retention]),
     store: serialize(store),
     secrets: listRequiredSecrets(spec)
       .map(({ name }) => name)

@@ -9,20 +9,20 @@ import { isOffSiteLocationLeft } from '../remote/spec';
 import { type OffSiteRetentionSpec } from '../remote/types';
 import { findOffSiteCatalogue } from '../remote/status';
 import { type ClusterView } from '../situation';
-import { type SpecChangeImpact } from '../spec/change-impacts';
 import { type Spec } from '../spec/spec';
 import { effectiveOffSiteRetention } from './off-site';
 import { decideBackupRetention, type PrunableArchive } from './pruning';
 
-/** `view` has the new spec. */
-export function forecastDeletions(before: Spec, view: ClusterView): readonly SpecChangeImpact[] {
+/** Compares `before` with the declared spec of `view`, as if the delay of its policy had passed. */
+export function forecastDeletions(before: Spec, view: ClusterView): readonly string[] {
+  const after = view.situation.record.spec;
   const nowMs = Date.parse(view.situation.now);
   const describe = (
     place: string,
     backups: readonly BackupSummary[],
     rulesOf: (spec: Spec) => OffSiteRetentionSpec,
-  ): SpecChangeImpact[] => {
-    const [old = [], next = []] = [before, view.spec].map((spec) =>
+  ): string[] => {
+    const [old = [], next = []] = [before, after].map((spec) =>
       decideBackupRetention(assumeHistory(backups), [], { rules: rulesOf(spec), nowMs }),
     );
     const deleted = next.filter(
@@ -41,13 +41,10 @@ export function forecastDeletions(before: Spec, view: ClusterView): readonly Spe
     }).flatMap(([what, list]) =>
       list.length === 0
         ? []
-        : {
-            isFinal: true,
-            text: `${what} will be deleted from ${place}: ${list
-              .map(({ id }) => id)
-              .toSorted()
-              .join(', ')}`,
-          },
+        : `${what} will be deleted from ${place}: ${list
+            .map(({ id }) => id)
+            .toSorted()
+            .join(', ')}`,
     );
   };
   const local = new Map(
@@ -64,7 +61,7 @@ export function forecastDeletions(before: Spec, view: ClusterView): readonly Spe
   return [
     ...describe('the archive volumes', [...local.values()], ({ backup }) => backup.retention),
     ...forecastEarlierArchives(before, view, 'expired'),
-    ...(isOffSiteLocationLeft(before.archive.remote, view.spec.archive.remote)
+    ...(isOffSiteLocationLeft(before.archive.remote, after.archive.remote)
       ? []
       : [
           ...describe('the off-site store', offSite, effectiveOffSiteRetention),
@@ -77,8 +74,8 @@ function forecastEarlierArchives(
   before: Spec,
   view: ClusterView,
   field: 'expired' | 'expiredOffSite',
-): readonly SpecChangeImpact[] {
-  const [old = [], next = []] = [before, view.spec].map(
+): readonly string[] {
+  const [old = [], next = []] = [before, view.situation.record.spec].map(
     (spec) => listExpiredArchives({ ...view, spec }, true)[field],
   );
   const backups = listEarlierBackups(view).filter(({ on, offSite }) =>
@@ -88,8 +85,7 @@ function forecastEarlierArchives(
   return next.flatMap((system) => {
     const newest = backups.findLast(({ systemIdentifier }) => systemIdentifier === system);
     if (newest === undefined || old.includes(system)) return [];
-    const text = `the whole archive of PostgreSQL ${newest.postgresVersion}, up to backup ${newest.id}, will be deleted from ${place}`;
-    return { isFinal: true, text };
+    return `the whole archive of PostgreSQL ${newest.postgresVersion}, up to backup ${newest.id}, will be deleted from ${place}`;
   });
 }
 

@@ -2,6 +2,8 @@
  * Rules that establish the first primary. `initdb` runs on one server, and only after every volume
  * has been reported empty, because an uninspected volume may hold the only copy of the data.
  */
+import { isSuccessor } from '../remote/uploader';
+import { getDeclaredRetention, KEEP_EVERYTHING } from '../retention/active-policy';
 import { highestReceivedLsn } from '../failover/candidate-wal';
 import { initialLeaseContract } from '../failover/contract';
 import { PROTOCOL_0_2_0, type Report, type VolumeTag } from '../protocol';
@@ -163,7 +165,10 @@ function stateWithFirstPrimary(
   });
   const source = view.spec.bootstrap?.import;
   const next = source === undefined ? first : withImportTask(first, source, view.situation.now);
-  return withInheritedPasswords(next, view.spec);
+  // The policy under which existing archives were written is unknown.
+  const hasArchives = begun.kind === 'adopted' || isSuccessor(view.spec);
+  const retention = hasArchives ? KEEP_EVERYTHING : getDeclaredRetention(view.spec, view.state);
+  return withInheritedPasswords({ ...next, retention }, view.spec);
 }
 
 const findUnusableVolume = (view: ClusterView): ServerView | null =>

@@ -1,11 +1,11 @@
 /** Describes consequences of a spec change that are not evident from the planned steps. */
 import { listSpecDifferences } from './compare';
-import { formatDuration } from './quantities';
 import { serverVolumeSources } from './volumes';
 import { type ServerSpec, type Spec } from './spec';
 import { changedVolumeKinds } from '../storage/location';
 import { isOffSiteLocationLeft } from '../remote/spec';
 import { type OffSiteRetentionSpec } from '../remote/types';
+import { describeRetentionRules, RETENTION_DELAY_TEXT } from '../retention/active-policy';
 import { effectiveOffSiteRetention } from '../retention/off-site';
 import { TIERS } from '../retention/tiers';
 import { publishesEndpointPorts, publishesServerPorts } from './published-ports';
@@ -42,23 +42,19 @@ function retentionTightened(
   before: OffSiteRetentionSpec,
   after: OffSiteRetentionSpec,
 ): readonly SpecChangeImpact[] {
-  const kept = (rules: OffSiteRetentionSpec): string =>
-    [
-      ...(rules.keep === null ? [] : [`the newest ${rules.keep}`]),
-      ...(rules.maxAgeMs === null ? [] : [`a ${formatDuration(rules.maxAgeMs)} recovery window`]),
-      ...TIERS.flatMap((tier) => (rules[tier] === undefined ? [] : `${rules[tier]} ${tier}`)),
-    ].join(' and ') || 'everything';
   const isTighter = (from: number | null, to: number | null): boolean =>
     to === null ? from !== null : from !== null && to < from;
-  const isFirst = kept(before) === 'everything' && kept(after) !== 'everything';
+  const isFirst =
+    describeRetentionRules(before) === 'everything' &&
+    describeRetentionRules(after) !== 'everything';
   const isLess =
-    kept(after) !== 'everything' &&
+    describeRetentionRules(after) !== 'everything' &&
     (['keep', 'maxAgeMs', ...TIERS] as const).some((rule) =>
       isTighter(before[rule] ?? null, after[rule] ?? null),
     );
   if (!isFirst && !isLess) return [];
-  const text = `backups and WAL outside the new retention policy will be deleted from ${place} (retained: ${kept(before)} → ${kept(after)})`;
-  return [{ isFinal: true, text }];
+  const text = `backups and WAL outside the new retention policy will be deleted from ${place} after ${RETENTION_DELAY_TEXT}, unless you revert this change (retained: ${describeRetentionRules(before)} → ${describeRetentionRules(after)})`;
+  return [reversibleConsequence(text)];
 }
 
 function offSiteChanged(before: Spec, after: Spec): readonly SpecChangeImpact[] {

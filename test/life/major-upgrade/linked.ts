@@ -252,6 +252,7 @@ async function aftermath(life: UpgradeLife): Promise<void> {
   await expectOffSiteRestore(life, { version: 18 });
   await expectOffSiteRestore(life, { version: 17, backup: oldBackup });
   await life.apply({ more: { ...life.wanted.more, backup: { retention: { keep: 1 } } } });
+  await life.type('archive', 'expire', CLUSTER, '--yes');
   await life.type('backup', CLUSTER, '--method', 'dump', ...WAIT);
   await patiently(() => expect(life.offSiteSystems()).to.have.length(1));
 }

@@ -223,6 +223,7 @@ async function earlierCopy(life: UpgradeLife): Promise<void> {
     expect(await next.sql('app', IDS)).to.deep.equal(rows);
     expect(next.offSiteSystems()).to.have.length(2);
     await next.apply({ more: { ...withRetention({ keep: 1 }), bootstrap } });
+    await next.type('archive', 'expire', CLUSTER, '--yes');
     await next.type('backup', CLUSTER, '--method', 'dump', ...WAIT);
     await patiently(() => expect(next.offSiteSystems()).to.have.length(1));
   } finally {
@@ -286,6 +287,7 @@ async function storedDamage(life: UpgradeLife): Promise<void> {
   await backUp(life);
   const newest = place.status()!.backups.at(-1)!.id;
   await life.apply({ more: withRetention({ keep: 1, monthly: 1 }) });
+  await life.type('archive', 'expire', CLUSTER, '--yes');
   await patiently(() =>
     expect(place.status()!.backups.map(({ id }) => id)).to.deep.equal([first, second, newest]),
   );

@@ -122,6 +122,7 @@ async function undoAndRepeat(life: UpgradeLife): Promise<void> {
 
   expect(life.archivedSystems('pg1')).to.have.length(3);
   await life.apply({ more: { ...life.wanted.more, backup: { retention: { keep: 1 } } } });
+  await life.type('archive', 'expire', CLUSTER, '--yes');
   await patiently(() => {
     expect(life.offSiteSystems()).to.have.length(1);
     for (const server of life.wanted.servers) {

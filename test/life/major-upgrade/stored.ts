@@ -146,6 +146,7 @@ async function accept(life: UpgradeLife): Promise<void> {
   for (const server of servers) expect(life.archivedSystems(server)).to.have.length(3);
 
   await life.apply({ more: { ...more, backup: { retention: { keep: 1 } } } });
+  await life.type('archive', 'expire', CLUSTER, '--yes');
   const [current] = await life.sql('app', 'select system_identifier from pg_control_system()');
   await patiently(() => {
     for (const server of servers) {
