@@ -59,6 +59,7 @@ import { type DelayedStandbySpec, type ServerSpec, type Spec } from './spec/spec
 import { type ClusterState } from './state';
 import { isRecoverySourceMissing } from './recovery/identity';
 import { buildPasswordSettings } from './recovery/passwords';
+import { findOldestNeededLsn } from './retention/without-backups';
 import { withRollbackProtection } from './rollback/assignment';
 import { extendHbaToSecondLogins } from './postgres/login-hba';
 import { secondLoginName } from './postgres/logins';
@@ -117,6 +118,7 @@ function withImport(
 function assignmentFromRecord(view: ClusterView, server: ServerView): Assignment {
   const { spec, state } = view;
   const effective = withLoginRules(spec, state);
+  const oldestNeededLsn = findOldestNeededLsn(view);
   return {
     cluster: spec.cluster,
     server: server.name,
@@ -154,6 +156,8 @@ function assignmentFromRecord(view: ClusterView, server: ServerView): Assignment
     ...(state.fileLoads === undefined ? {} : { fileLoads: state.fileLoads.map(({ id }) => id) }),
     reportEveryMs: reportEveryMs(state, server.name),
     ...(chooseOffSiteUploader(view) === server.name ? { copiesOffSite: true as const } : {}),
+    ...(oldestNeededLsn === null ? {} : { oldestNeededLsn }),
+    ...(state.lastBackup?.problem === null ? { lastBackupId: state.lastBackup.id } : {}),
   };
 }
 

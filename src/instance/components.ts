@@ -108,6 +108,7 @@ export const createInstanceComponents = (
         components.recall.continuesOffSiteCopy = settings.continuesOffSiteCopy === true;
         backups.setPeers(isTimelineForkRequested(assignment) ? [] : others);
         backups.applyOrder(backup);
+        backups.noteLastBackup(assignment.lastBackupId);
         backups.followRole(postgres.state === 'primary');
         backups.load(load ?? null);
       },

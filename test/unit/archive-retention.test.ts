@@ -11,7 +11,6 @@ import {
   type RetentionPlan,
   type RetentionRules,
 } from '../../src/core/retention/backups';
-import { type WalRetentionInput } from '../../src/core/retention/wal';
 import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
 import {
   findTimelineHistory,
@@ -25,22 +24,13 @@ interface World {
   readonly backups: readonly BaseBackup[];
   readonly histories?: TimelineHistoryFiles;
   readonly inUse?: readonly string[];
-  readonly oldestUnexpired?: WalRetentionInput['oldestUnexpired'];
   readonly rules: Partial<RetentionRules>;
   /** The current time, in hours after `MORNING_MS`. */
   readonly hour?: number;
 }
 
 function decide(world: World): RetentionPlan {
-  const {
-    inventory,
-    backups,
-    histories = {},
-    inUse = [],
-    oldestUnexpired = [],
-    rules,
-    hour = 24,
-  } = world;
+  const { inventory, backups, histories = {}, inUse = [], rules, hour = 24 } = world;
   return planRetention(
     {
       segmentBytes: DEFAULT_WAL_SEGMENT_BYTES,
@@ -48,9 +38,8 @@ function decide(world: World): RetentionPlan {
       backups,
       histories,
       inUse,
-      oldestUnexpired,
     },
-    { keep: null, maxAgeMs: null, walWithoutBackup: 'keep', ...rules },
+    { keep: null, maxAgeMs: null, ...rules },
     MORNING_MS + hour * HOUR_MS,
   );
 }
@@ -195,21 +184,9 @@ describe('retention', () => {
       name: 'keeps all WAL if there is no backup',
       inventory: ALL,
       backups: [],
-      oldestUnexpired: [{ timeline: 1, number: 20 }],
       rules: { maxAgeMs: HOUR_MS },
       keeps: [],
       below: { 1: 0 },
-    },
-    {
-      name: 'can expire WAL of known age if there is no backup',
-      inventory: archive([1, 0, 9], [2, 10, 30]),
-      backups: [],
-      histories: { 2: [timelineEnd(1, 10.5)] },
-      oldestUnexpired: [{ timeline: 2, number: 20 }],
-      rules: { maxAgeMs: HOUR_MS, walWithoutBackup: 'expire' },
-      keeps: [],
-      below: { 1: 0, 2: 20 },
-      walReasons: { 2: 'there is no backup, and the WAL is older than 1h' },
     },
     {
       name: 'deletes an old timeline on which no retained backup starts',

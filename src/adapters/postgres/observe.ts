@@ -71,6 +71,7 @@ interface ObservedRow {
   readonly system_identifier: string;
   readonly timeline: number;
   readonly lsn: string;
+  readonly redo_lsn: string;
   readonly received_lsn: string | null;
   readonly replayed_lsn: string;
   readonly upstream_lsn: string | null;
@@ -101,6 +102,7 @@ export async function observeServer(
   const commonFields = {
     systemIdentifier: row.system_identifier,
     timeline: row.timeline,
+    redoLsn: row.redo_lsn,
     pendingRestart,
   };
   if (!row.is_standby) {

@@ -54,6 +54,7 @@ select
     ('x' || substr(pg_walfile_name(pg_current_wal_flush_lsn()), 1, 8))::bit(32)::int
   end as timeline,
   case when not is_standby then pg_current_wal_flush_lsn() end as lsn,
+  (select redo_lsn from pg_control_checkpoint()) as redo_lsn,
   -- A restarted WAL receiver begins at the start of a segment, so it can be behind the replay LSN.
   case when is_standby and has_read_all then
     greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn())

@@ -5,6 +5,7 @@ import { isClosedForImport } from '../import/task';
 import { isUploadSuspended } from '../remote/uploader';
 import { type ClusterView } from '../situation';
 import { isPhysicalBackup } from './backup';
+import { parseBackupIdTime } from './names';
 import { type BackupRequest } from './types';
 
 /** The reports need a moment to show a new backup. */
@@ -13,7 +14,7 @@ const PAUSE_AFTER_FAILURE_MS = 3_600_000;
 /** A switchover or a restart can interrupt the backup. */
 const RETRIES = 2;
 
-/** Returns the backup to take if it is known that no backup can restore the cluster's current state. */
+/** Returns the backup to take if no backup can restore the cluster's current state, or one is outdated. */
 export function findAutomaticBackup(view: ClusterView): BackupRequest | null {
   const { spec, situation } = view;
   const schedules = spec.backup.schedules.filter(({ suspend }) => !suspend);
@@ -48,6 +49,7 @@ function chooseMissingBackup(
   if (view.primary?.report?.archive?.damagedSegment !== undefined) {
     return { method: 'base', server: view.primary.name };
   }
+  if (isAutomaticBackupOutdated(view)) return { method: 'base', server: null };
   if (model === undefined) return null;
   const { method, server } = model;
   const exists =
@@ -55,8 +57,26 @@ function chooseMissingBackup(
   return exists ? null : { method, server };
 }
 
-function isPausing({ state: { lastBackup, lastRestore }, situation }: ClusterView): boolean {
+/**
+ * Without a schedule, an automatic backup would retain all later WAL forever. It is renewed until a
+ * user takes over. Its ID, unlike its dates, comes from the leader's clock.
+ */
+export function isAutomaticBackupOutdated(view: ClusterView): boolean {
+  const { schedules, retention } = view.spec.backup;
+  if (view.state.lastBackup?.isAutomatic !== true || retention.maxAgeMs === null) return false;
+  if (schedules.some(({ method }) => isPhysicalBackup(method))) return false;
+  const limitMs = Date.parse(view.situation.now) - retention.maxAgeMs;
+  const backups = view.servers
+    .flatMap(({ lastReport }) => lastReport?.backups ?? [])
+    .filter(({ method }) => isPhysicalBackup(method));
+  return backups.length > 0 && backups.every(({ id }) => parseBackupIdTime(id) < limitMs);
+}
+
+/** The result of a backup does not matter once a restore or a major upgrade has replaced the data. */
+function isPausing({ state, situation }: ClusterView): boolean {
+  const { lastBackup, lastRestore, systemChanges } = state;
   if (lastBackup === null || lastBackup.at < (lastRestore?.at ?? '')) return false;
+  if (Date.parse(lastBackup.at) < (systemChanges?.at(-1)?.atMs ?? 0)) return false;
   const pauseMs = lastBackup.problem === null ? PAUSE_AFTER_SUCCESS_MS : PAUSE_AFTER_FAILURE_MS;
   return Date.parse(situation.now) - Date.parse(lastBackup.at) < pauseMs;
 }

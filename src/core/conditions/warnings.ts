@@ -12,6 +12,7 @@ import { listEndpointWarnings } from '../endpoint/health';
 import { describeUnavailableFailover } from '../failover/readiness';
 import { describeFormerDefault } from '../replication/default-durability';
 import { describePendingRetention } from '../retention/active-policy';
+import { type PostgresCluster } from '../spec/generated';
 import { type Reason } from '../reasons';
 
 export interface ClusterWarning {
@@ -123,6 +124,12 @@ const checkDeletions = ({ servers }: ClusterView): readonly ClusterWarning[] =>
     })),
   );
 
+/** A cluster from before 0.6.0 also lacks schedules if its file merely omits them. */
+const declinesBackups = ({ situation, spec }: ClusterView): boolean =>
+  spec.archive.remote === undefined &&
+  (situation.record.document as Partial<PostgresCluster> | null)?.spec?.backup?.schedules
+    ?.length === 0;
+
 function checkBackups(view: ClusterView): readonly ClusterWarning[] {
   const { spec } = view;
   if (listUsableBackups(view).length > 0) return [];
@@ -136,6 +143,7 @@ function checkBackups(view: ClusterView): readonly ClusterWarning[] {
     ];
   }
   const isDamaged = view.servers.some(({ report }) => report !== null && report.backups.length > 0);
+  if (!isDamaged && declinesBackups(view)) return [];
   const where = spec.archive.remote === undefined ? '' : ' on the servers';
   const remedy =
     view.state.backup === null

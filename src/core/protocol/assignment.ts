@@ -98,6 +98,10 @@ export interface Assignment {
   readonly reportEveryMs: number;
   /** Set only for the server that uploads its archive to the configured off-site destination. */
   readonly copiesOffSite?: true;
+  /** Set if the cluster has no base backup and plans none. No server needs earlier WAL. */
+  readonly oldestNeededLsn?: Lsn;
+  /** The ID of the latest backup, which the server can then copy without delay. */
+  readonly lastBackupId?: string;
 }
 
 export type AssignedTask =

@@ -165,6 +165,8 @@ export interface PrimaryReport {
   readonly timeline: number;
   /** `pg_current_wal_flush_lsn()`. */
   readonly lsn: Lsn;
+  /** The REDO LSN of the latest checkpoint. Absent before 0.6.0. */
+  readonly redoLsn?: Lsn;
   readonly standbys: readonly StreamingStandby[];
   /** The standbys that have recently been silent or persistently behind; absent if none. */
   readonly slowStandbys?: readonly string[];
@@ -226,6 +228,8 @@ export interface StandbyReport {
    */
   readonly receivedLsn: Lsn | null;
   readonly replayedLsn: Lsn;
+  /** The REDO LSN of the latest restartpoint. Absent before 0.6.0. */
+  readonly redoLsn?: Lsn;
   /** The highest end-of-WAL LSN that the upstream has announced since PostgreSQL started. */
   readonly upstreamLsn: Lsn | null;
   /** Why replay is blocked and how to resume it; absent if it is not known to be blocked. */

@@ -24,8 +24,6 @@ export interface RetentionRules {
   readonly keep: number | null;
   /** The length of the recovery window, or null if retention is not based on age. */
   readonly maxAgeMs: number | null;
-  /** Whether to keep or delete old WAL when the archive contains no backup. */
-  readonly walWithoutBackup: 'keep' | 'expire';
   /**
    * A restore from far back abandons most backups at once. If set, they are kept until the new timeline
    * satisfies the rules by itself, and for at least a day.
@@ -71,11 +69,9 @@ export function planRetention(
       : decideUnusableBackup(each, reach, { rules, nowMs });
   });
   const backups = withChains(verdicts, archive.backups);
-  const { maxAgeMs, walWithoutBackup } = rules;
   const wal = decideWalRetention(archive, {
     kept: retainedBackups(archive.backups, backups),
     isAnyUsable: reach.some(isUsableBackup),
-    maxAgeMs: walWithoutBackup === 'expire' ? maxAgeMs : null,
   });
   return { backups, wal };
 }

@@ -4,6 +4,7 @@
  */
 import { computeReplayRanges, isUsableBackup, selectVerifiedBackups } from '../archive/backups';
 import { type SegmentInventory } from '../archive/types';
+import { isPhysicalBackup } from '../backup/backup';
 import { type BackupSummary } from '../backup/types';
 import {
   hasRetiredArchiveExpired,
@@ -56,6 +57,8 @@ export interface RetentionEvidence extends ClockedPolicy {
   readonly timeline: number | null;
   /** A standby's replay position, or null on a primary. */
   readonly replayedLsn: Lsn | null;
+  /** Set if the operator leader knows of no base backup. See `findOldestNeededLsn`. */
+  readonly oldestNeededLsn?: Lsn | undefined;
   readonly isPaused: boolean;
   /** The time since the operator leader sent the policy. */
   readonly policyAgeMs: number;
@@ -91,10 +94,13 @@ export function ruleOnRetention(
     decisions.flatMap(({ id, isWithoutWal }) => (isWithoutWal === true ? id : [])),
   );
   const backups = archive.backups.filter(({ id }) => !withoutWal.has(id));
+  const hasBaseBackup = [...archive.backups, ...evidence.offered, ...deleted].some(({ method }) =>
+    isPhysicalBackup(method),
+  );
   const cutoffsOf = (inventory: SegmentInventory): readonly WalRetentionDecision[] => {
     const left = { ...archive, backups, inventory };
     return withWalOwedToStore(
-      computeWalCutoffs(left, replayedLsn),
+      computeWalCutoffs(left, replayedLsn, hasBaseBackup ? undefined : evidence.oldestNeededLsn),
       left,
       offSiteRules && storedOffSite,
     );

@@ -78,7 +78,7 @@ function judgeAll(
   const counted = archive.backups.filter(countsTowardRetention);
   const base = planRetention(
     { ...toRetentionInput({ ...archive, backups: counted }), inUse },
-    { ...rules, walWithoutBackup: 'keep' },
+    rules,
     nowMs,
   ).backups;
   const dumps = dumpVerdicts(counted, rules, nowMs);
@@ -119,17 +119,18 @@ export function listTierCandidates({
 /**
  * For each timeline, computes the oldest WAL segment to keep. The WAL required by a backup is
  * retained until that backup has actually been deleted. WAL that this server has not replayed yet
- * is always kept, and all WAL is kept if there is no backup.
+ * is always kept, and so is all WAL if there is neither a backup nor an `oldestNeededLsn`.
  */
 export function computeWalCutoffs(
   archive: PrunableArchive,
   replayedLsn: Lsn | null,
+  oldestNeededLsn?: Lsn,
 ): readonly WalRetentionDecision[] {
   const contents = toRetentionInput(archive);
   const reach = computeReplayRanges(contents, newestTimelineHistory(archive.histories));
   const isAnyUsable = reach.some(isUsableBackup);
   const kept = selectBaseBackups(clearBackupCorruptionFlags(archive.backups));
-  const verdicts = decideWalRetention(contents, { kept, isAnyUsable, maxAgeMs: null });
+  const verdicts = decideWalRetention(contents, { kept, isAnyUsable, oldestNeededLsn });
   if (replayedLsn === null) return verdicts;
   const needed = segmentNumberAtLsn(replayedLsn, archive.segmentBytes);
   const because = `this server has replayed WAL only up to ${replayedLsn}`;
@@ -139,7 +140,6 @@ export function computeWalCutoffs(
 const toRetentionInput = (archive: PrunableArchive): Parameters<typeof decideWalRetention>[0] => ({
   ...archive,
   backups: selectBaseBackups(archive.backups),
-  oldestUnexpired: [],
 });
 
 const isDamaged = ({ verification }: BackupSummary): boolean => verification?.problem != null;

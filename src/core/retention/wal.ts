@@ -3,30 +3,25 @@
  * recover along any timeline. Segments are deleted only from the beginning of each timeline.
  * History files are always kept, because they are tiny and recovery depends on them.
  */
-import { formatDuration } from '../spec/quantities';
+import { type Lsn } from '../postgres/lsn';
 import {
   findTimelineHistory,
   newestTimelineHistory,
   type TimelineHistoryFiles,
 } from '../replication/timelines';
 import { type ArchiveContents, type BaseBackup } from '../archive/backups';
-import { formatSegmentName, type WalSegment, segmentNumberAtLsn } from '../archive/wal-files';
+import { formatSegmentName, segmentNumberAtLsn } from '../archive/wal-files';
 import { findNeededWal } from './needed-wal';
 
 export interface WalRetentionInput extends ArchiveContents {
   readonly histories: TimelineHistoryFiles;
-  /**
-   * For each timeline, the oldest segment that has not yet reached the maximum age. Used only if
-   * there are no backups.
-   */
-  readonly oldestUnexpired: readonly WalSegment[];
 }
 
 export interface RetainedBackupSet {
   readonly kept: readonly BaseBackup[];
   readonly isAnyUsable: boolean;
-  /** The age at which WAL expires if there are no backups, or null to keep it. */
-  readonly maxAgeMs: number | null;
+  /** If there are no backups, WAL before this LSN expires. */
+  readonly oldestNeededLsn?: Lsn | undefined;
 }
 
 export interface WalRetentionDecision {
@@ -43,7 +38,7 @@ export function decideWalRetention(
 ): readonly WalRetentionDecision[] {
   const timelines = [...new Set(archive.inventory.map(({ timeline }) => timeline))];
   if (archive.backups.length === 0) {
-    return timelines.map((timeline) => withoutBackup(timeline, archive, retained.maxAgeMs));
+    return timelines.map((timeline) => withoutBackup(timeline, archive, retained.oldestNeededLsn));
   }
   if (!retained.isAnyUsable) {
     return timelines.map((timeline) => retainAllWal(timeline, 'no backup is usable'));
@@ -86,13 +81,16 @@ function decideUnreachableTimeline(
 
 function withoutBackup(
   timeline: number,
-  { oldestUnexpired }: WalRetentionInput,
-  maxAgeMs: number | null,
+  { histories, segmentBytes }: WalRetentionInput,
+  oldestNeededLsn: Lsn | undefined,
 ): WalRetentionDecision {
-  const first = oldestUnexpired.find((segment) => segment.timeline === timeline);
-  if (maxAgeMs === null || first === undefined) return retainAllWal(timeline, 'there is no backup');
-  const because = `there is no backup, and the WAL is older than ${formatDuration(maxAgeMs)}`;
-  return { timeline, below: first.number, because };
+  if (oldestNeededLsn === undefined || timeline > newestTimelineHistory(histories).timeline) {
+    return retainAllWal(timeline, 'there is no backup');
+  }
+  // The previous segment stays, so that the next one to be archived can be checked against it.
+  const below = Math.max(0, segmentNumberAtLsn(oldestNeededLsn, segmentBytes) - 1);
+  const because = `there is no backup, and no server needs WAL before ${oldestNeededLsn}`;
+  return { timeline, below, because };
 }
 
 const retainAllWal = (timeline: number, because: string): WalRetentionDecision => ({

@@ -22,7 +22,7 @@ import { describeMissingProgress } from './task-progress';
 import { isReplicatingAsConfigured } from '../servers/following';
 import { findOperationBlocker } from '../operations/active';
 import { hasIncrementalDefect } from '../backup/incremental-defect';
-import { findAutomaticBackup } from '../backup/automatic';
+import { findAutomaticBackup, isAutomaticBackupOutdated } from '../backup/automatic';
 import { describeFutileWait, findBackupInterruption } from '../backup/interruptions';
 
 /**
@@ -91,11 +91,11 @@ export const backupRules: readonly Rule[] = [
       if (request === null || chooseBackupServer(view, request) === null) return null;
       return findOperationBlocker(view, 'backup') === null ? request : null;
     },
-    because: () => 'the cluster has no restorable backup',
+    because: (_, view) => `the cluster has no ${describeMissingBackup(view)} backup`,
     steps: (request, view) =>
       buildStateUpdateSteps(recordBackupRequest(view.state, request), {
         summary: `request a ${request.method} backup`,
-        message: `requested a ${request.method} backup, because the cluster has no restorable one`,
+        message: `requested a ${request.method} backup, because the cluster has no ${describeMissingBackup(view)} one`,
       }),
   }),
   rule<Choice>({
@@ -194,6 +194,9 @@ export function chooseBackupServer(
   const candidates = preferred.length > 0 ? preferred : usable;
   return candidates.find(({ asStandby }) => asStandby !== null) ?? candidates[0] ?? null;
 }
+
+const describeMissingBackup = (view: ClusterView): string =>
+  isAutomaticBackupOutdated(view) ? 'recent' : 'restorable';
 
 function findUnstartableBackup(view: ClusterView): BackupResult | null {
   const request = view.state.backup?.request;

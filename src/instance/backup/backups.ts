@@ -102,6 +102,7 @@ export class BackupManager {
   /** The reason for each backup's retention decision, keyed by backup ID. */
   #retentionNotes: ReadonlyMap<string, string> = new Map();
   #scrubDueAtMs = 0;
+  #lastBackupId: string | undefined;
   readonly #retention: RetentionEnforcer;
   readonly #workers: Workers;
   readonly #closed = new AbortController();
@@ -147,6 +148,12 @@ export class BackupManager {
 
   setPeers(others: readonly string[]): void {
     this.#peerNames = others;
+  }
+
+  /** Looks for a new backup on the peers at once, because it has only one copy until then. */
+  noteLastBackup(id: string | undefined): void {
+    if (id !== this.#lastBackupId) this.#workers.discovery.supervised.wake();
+    this.#lastBackupId = id;
   }
 
   setRetentionContext(context: RetentionContext): void {

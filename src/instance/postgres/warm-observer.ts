@@ -65,6 +65,7 @@ export class WarmStandbyObserver {
         timeline,
         receivedLsn: null,
         replayedLsn: along(control).furthest(endLsn, shippedLsn()),
+        redoLsn: control.checkpointLsn,
         upstreamLsn: null,
         receiver: null,
         pendingRestart: [],

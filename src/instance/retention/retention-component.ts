@@ -37,7 +37,7 @@ export class RetentionComponent implements InstanceComponent {
     // The timeline of a restored copy is not the cluster's until the restore is accepted.
     const postgres: PostgresReport =
       state.values.markers.restored === null ? update.postgres : { state: 'unknown' };
-    const { settings, copiesOffSite, upgradeFollowUp = {} } = assignment;
+    const { settings, copiesOffSite, oldestNeededLsn, upgradeFollowUp = {} } = assignment;
     const spec = copiesOffSite === true ? (settings.archive.remote ?? null) : null;
     const clockHistory = this.#clock.observe(leaderMs);
     const policy = { ...buildRetentionContext(settings, postgres), leaderMs };
@@ -46,7 +46,7 @@ export class RetentionComponent implements InstanceComponent {
       clockHistory === null ? { ...policy, timeline: null } : { ...policy, clockHistory };
     remote.follow({ spec, context: offSite, retentionContext, postgres });
     if (clockHistory === null) return;
-    backups.setRetentionContext({ ...retentionContext, storedOffSite });
+    backups.setRetentionContext({ ...retentionContext, storedOffSite, oldestNeededLsn });
     this.earlierArchives.follow(upgradeFollowUp, retentionContext);
     const { rules, offSiteRules = rules } = policy;
     const dates = backups.listed.map(({ startedAt }) => startedAt);

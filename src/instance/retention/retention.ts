@@ -29,7 +29,7 @@ import { type Clocks } from '../../core/retention/clocks';
  */
 export interface RetentionContext extends Pick<
   RetentionEvidence,
-  'rules' | 'offSiteRules' | 'storedOffSite' | 'timeline' | 'replayedLsn'
+  'rules' | 'offSiteRules' | 'storedOffSite' | 'timeline' | 'replayedLsn' | 'oldestNeededLsn'
 > {
   /** The operator leader's time in Unix milliseconds, or null if it did not send one. */
   readonly leaderMs: number | null;
