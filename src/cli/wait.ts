@@ -1,4 +1,5 @@
 /** Polls a cluster until it reaches the desired state, and prints progress messages. */
+import { findMissingProtection, type MissingProtection } from '../core/conditions/protection';
 import { decide, type RuleFinding } from '../core/decide';
 import { errorMessage, OperatingError } from '../core/errors';
 import {
@@ -34,6 +35,8 @@ export interface ClusterWaitOptions {
   readonly goalDescription: string;
   /** The rule that describes the operation's progress. Its message takes precedence over warnings. */
   readonly progressRule?: string;
+  /** Describes what is still missing, if the operator's decision does not. */
+  readonly describeProgress?: (known: LoadedCluster) => string | undefined;
   readonly isReached: (known: LoadedCluster) => boolean;
   /** Returns a problem that will not resolve without intervention, or null to keep waiting. */
   readonly refused: (known: LoadedCluster) => BlockingProblem | null;
@@ -63,7 +66,9 @@ export async function waitForCluster(
     if (poll.known !== null && goal.isReached(poll.known)) return poll.known;
     // Do not print the `steady` decision, which means that there is nothing to do. The operator
     // leader may simply not have read the request yet.
-    if (poll.known?.status.decision.rule !== 'steady') show(poll.sentence);
+    const progress = poll.known === null ? undefined : goal.describeProgress?.(poll.known);
+    const sentence = progress ?? poll.sentence;
+    if (progress !== undefined || poll.known?.status.decision.rule !== 'steady') show(sentence);
     const refused = poll.known === null ? null : goal.refused(poll.known);
     if (refused !== null) {
       throw createCommandError(refused.reason, `${goal.cluster}: ${refused.message}`);
@@ -72,7 +77,7 @@ export async function waitForCluster(
       startedMs = ports.clock.monotonicMs();
     }
     if (ports.clock.monotonicMs() - startedMs >= goal.seconds * 1000) {
-      const text = `Timed out after ${goal.seconds} s waiting for ${goal.goalDescription}: ${poll.sentence}`;
+      const text = `Timed out after ${goal.seconds} s waiting for ${goal.goalDescription}: ${sentence}`;
       throw createCommandError('NotReachedInTime', text);
     }
     if (!(await ports.clock.pause(POLL_INTERVAL_MS))) {
@@ -171,6 +176,8 @@ export interface ReadinessWaitOptions extends Pick<ClusterWaitOptions, 'waitsFor
    * servers have received the change.
    */
   readonly hasNewSettings: boolean;
+  /** Whether the command created the cluster. */
+  readonly isNew: boolean;
   readonly seconds: number;
 }
 
@@ -185,14 +192,24 @@ export async function waitUntilReady(
   const { cluster, generation, seconds, hasNewSettings, waitsForCopies = false } = wait;
   const afterGracePeriod = createGracePeriodFilter(ports);
   const isStable = createStabilityCheck(ports, hasNewSettings ? SETTINGS_PROPAGATION_MS : 0);
+  const findMissing = ({ view, status }: LoadedCluster): MissingProtection | null =>
+    wait.isNew && startsEmpty(view) && isReady(status, generation)
+      ? findMissingProtection(view)
+      : null;
   try {
     const { status } = await waitForCluster(ports, {
       cluster,
       seconds,
       waitsForCopies,
       goalDescription: `${cluster} to become ready`,
-      isReached: (known) => isStable(isReady(withoutCutoverWait(known.status), generation)),
-      refused: ({ status }) => {
+      describeProgress: (known) => findMissing(known)?.message,
+      isReached: (known) =>
+        isStable(isReady(withoutCutoverWait(known.status), generation)) &&
+        findMissing(known) === null,
+      refused: (known) => {
+        const [{ status }, missing] = [known, findMissing(known)];
+        if (missing?.hasFailed === true)
+          {return { reason: 'BackupFailed', message: missing.message };}
         const blocking = findBlockingCondition(status);
         // After an edit, the refusal may still be that of the previous file.
         if (blocking?.reason === 'RestoreRefused' && generation === 1) return blocking;
@@ -212,6 +229,10 @@ export async function waitUntilReady(
     throw addOperationInProgressHint(error, cluster);
   }
 }
+
+/** The first backup of imported, restored or adopted data can take hours. */
+const startsEmpty = ({ spec: { bootstrap }, state }: LoadedCluster['view']): boolean =>
+  (bootstrap?.import ?? bootstrap?.restore) === undefined && state.lastChange?.kind !== 'adopted';
 
 /** Extends a timeout or Ctrl-C error with a note that the operation continues in the background. */
 export function addOperationInProgressHint(error: unknown, cluster: string): unknown {

@@ -54,6 +54,7 @@ interface ApplyResult {
   readonly cluster: string;
   readonly generation: number;
   readonly hasNewSettings: boolean;
+  readonly isNew: boolean;
 }
 
 export async function run(ports: CliPorts, options: ApplyOptions): Promise<ExitCode> {
@@ -155,6 +156,7 @@ async function apply(
     cluster: proposal.record.spec.cluster,
     generation: acceptance.generation,
     hasNewSettings,
+    isNew: acceptance.outcome === 'created',
   };
 }
 

@@ -41,7 +41,7 @@ export const COMMAND_DESCRIPTIONS = {
   },
   apply: {
     description:
-      'Validates a cluster file and applies it, creating the cluster if it does not exist. The operator makes the changes in the background. With --wait, the command shows progress until the cluster is ready. If --wait fails, the file remains applied, so a switchover that was refused starts once it is possible.',
+      'Validates a cluster file and applies it, creating the cluster if it does not exist. The operator makes the changes in the background. With --wait, the command shows progress until the cluster is ready. For a new, empty cluster, it also waits until a failover is possible and the first backup is on two nodes. If --wait fails, the file remains applied, so a switchover that was refused starts once it is possible.',
     summary: 'create or update a cluster',
     examples: [
       'pgswarm apply -f examples/pair.yaml --wait',

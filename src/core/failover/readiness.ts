@@ -12,18 +12,27 @@ import { failoverPriority } from './priority';
 import { hasAutomaticFailover } from './two-managers';
 
 export function describeUnavailableFailover(view: ClusterView): string | null {
+  const obstacle = isFailoverExpected(view)
+    ? (findManagerObstacle(view) ?? findClusterObstacle(view))
+    : null;
+  return obstacle === null
+    ? null
+    : `${view.state.primary ?? ''} would not be replaced if its node failed (${obstacle}).`;
+}
+
+/** Ignores the Swarm's managers, which waiting does not change. */
+export const findTemporaryFailoverObstacle = (view: ClusterView): string | null =>
+  isFailoverExpected(view) ? findClusterObstacle(view) : null;
+
+function isFailoverExpected(view: ClusterView): boolean {
   const { state, primary, servers } = view;
   if (!hasAutomaticFailover(view) || primary?.asPrimary == null || state.change !== null) {
-    return null;
+    return false;
   }
-  const isExpected = servers.some(
+  return servers.some(
     (each) =>
       each !== primary && !hasDelayedReplay(each.spec) && failoverPriority(each.name, view) > 0,
   );
-  const obstacle = isExpected ? (findManagerObstacle(view) ?? findClusterObstacle(view)) : null;
-  return obstacle === null
-    ? null
-    : `${primary.name} would not be replaced if its node failed (${obstacle}).`;
 }
 
 /** A Swarm with fewer than three managers has the warning `TooFewManagers` instead. */
