@@ -70,13 +70,22 @@ describe('the consequences of a spec change', () => {
 
   it('removing an endpoint or changing its port disconnects clients', () => {
     const endpoint = { port: 6432, readOnlyPort: null, pooling: 'session', clientsMax: 9 } as const;
-    const closed = ['note: the endpoint on port 6432 will close and disconnect its clients'];
+    const closed =
+      "note: the endpoint's port 6432 will close, which disconnects clients outside the Swarm";
+    const opened =
+      "note: the endpoint's port 7000 will be published on every interface of the nodes";
     const before = spec({ endpoint });
-    expect(texts(before, spec())).to.deep.equal(closed);
-    expect(texts(before, spec({ endpoint: { ...endpoint, port: 7000 } }))).to.deep.equal(closed);
-    expect(texts(before, spec({ endpoint: { ...endpoint, readOnlyPort: 7000 } }))).to.deep.equal(
-      [],
-    );
+    expect(texts(before, spec())).to.deep.equal([
+      closed,
+      'note: the endpoint will be removed, which disconnects its clients',
+    ]);
+    expect(texts(before, spec({ endpoint: { ...endpoint, port: 7000 } }))).to.deep.equal([
+      closed,
+      opened,
+    ]);
+    expect(texts(before, spec({ endpoint: { ...endpoint, readOnlyPort: 7000 } }))).to.deep.equal([
+      opened,
+    ]);
   });
 
   it('removing a server leaves its volumes', () => {
