@@ -279,6 +279,40 @@ describe('a rejoining server', function () {
     await sameRows('pg3');
   });
 
+  for (const isReachable of [true, false]) {
+    it(`does not open with discarded rows, with the primary ${isReachable ? 'up' : 'unreachable'}`, async () => {
+      await join3();
+      const [old, next] = [primary, other(primary)];
+      await cutOff(next);
+      await write(old, 4);
+      await untilReplayed('pg3', old);
+      await stop('pg3');
+      await crash(old);
+      await promote(next, [old, 'pg3']);
+      const logStart = servers.pg3.log.length;
+      if (!isReachable) {
+        const timeline = 'select timeline_id from pg_control_checkpoint()';
+        await servers[next].sql('checkpoint');
+        const task = standbyTask('pg3');
+        const readsFromTimeline = Number(await servers[next].sql(timeline));
+        leader.assign('pg3', {
+          ...task,
+          upstream: { ...task.upstream, port: 1 },
+          readsFromTimeline,
+        });
+        await refuses('pg3', 'UpstreamUnreachable', /rows that a restore discarded/);
+      }
+      assignStandby('pg3');
+      await until('pg3', ({ busy }) => /^rewinding/.test(busy ?? ''));
+      const [beforeRewind] = servers.pg3.log.slice(logStart).split('"action":"rewind"');
+      expect(beforeRewind).not.to.include('ready to accept read-only connections');
+      await comesBack(old, null);
+      await streams('pg3');
+      expectLoss('pg3', divergenceOf('pg3'), 4);
+      await sameRows('pg3');
+    });
+  }
+
   /** Leaves pg3 stopped, with four commits beyond the fork that its control file does not record. */
   async function forkBehindStandby(primaryIs: string): Promise<void> {
     const [old, next] = [primary, other(primary)];

@@ -216,7 +216,7 @@ export type AssignedTask =
       readonly isRoleChanging?: true;
       /**
        * A standby on an earlier timeline may contain rows that an in-place restore discarded, so
-       * the endpoints must not use it. Absent if no restore has been accepted.
+       * it must not serve clients. Absent if no restore has been accepted.
        */
       readonly readsFromTimeline?: number;
     }

@@ -224,6 +224,14 @@ export async function createWalDumpSource(
   return { walDirectory, segmentBytes: Number(segmentBytes), binDirectory, signal };
 }
 
+/** Whether the control data shows that the data files contain changes from after the fork. */
+export const hasReplayedPastFork = (own: LocalWalState, fork: ForkPoint): boolean =>
+  own.timeline !== fork.timeline ||
+  !hasReached(positionAt(fork, fork.endLsn), positionAt(own, own.control.endLsn), {
+    diverged: false,
+    unknown: false,
+  });
+
 /**
  * Whether the local WAL extends past the timeline fork. The control data gives the exact end of WAL
  * only for a primary that was shut down cleanly.
@@ -234,12 +242,8 @@ async function extendsPastFork(
   fork: ForkPoint,
   signal: AbortSignal,
 ): Promise<boolean> {
-  const { timeline, control } = own;
-  const isWithinFork = hasReached(positionAt(fork, fork.endLsn), positionAt(own, control.endLsn), {
-    diverged: false,
-    unknown: false,
-  });
-  if (timeline !== fork.timeline || !isWithinFork || own.hasLostWal === true) return true;
+  const { control } = own;
+  if (hasReplayedPastFork(own, fork) || own.hasLostWal === true) return true;
   if (control.clusterState === 'shut down') return false;
   const source = await createWalDumpSource(context, own, signal);
   const { ends, isComplete } = await summarizeDivergedWal(timelineRangesAfterFork(own, fork), {

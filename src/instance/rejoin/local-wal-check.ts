@@ -1,7 +1,7 @@
 /** Checks and cleans up a stopped server's WAL before PostgreSQL replays it. */
 import { clearStaleWalPages } from '../../adapters/postgres/wal-pages';
 import { createTimeoutSignal } from '../../adapters/timeout';
-import { errorMessage } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { hasBackupLabel, readUpstreamConfig } from '../postgres/data-directory';
 import { type ActionDependencies } from '../action-context';
 import { dataDirectory } from '../volume/volume';
@@ -10,6 +10,7 @@ import {
   readLocalWalState,
   findAndRecordWalMismatch,
   getWalDirectory,
+  hasReplayedPastFork,
 } from './compare';
 import { clearMismatchedWalTail, loadUpstreamContext, type UpstreamContext } from './stray-wal';
 import {
@@ -19,6 +20,7 @@ import {
 } from '../../core/replication/timelines';
 import { type Upstream } from '../../core/replication/types';
 import { discardAbandonedWal, discardWalLeftByRewind } from './abandoned-wal';
+import { getRejoinState } from './rejoin-method';
 
 /**
  * This timeout is short, because a reachable upstream responds within milliseconds and a standby
@@ -37,8 +39,8 @@ export async function clearStaleTimelineWal(
 
 /**
  * Clears stale records beyond the end of the WAL that a standby received. Returns false if the
- * standby has already replayed some of these records, in which case it must not be started. An
- * unreachable upstream does not block the start.
+ * standby has already replayed WAL that its upstream lacks, in which case it must not be started. An
+ * unreachable upstream blocks the start only if the standby has missed an in-place restore.
  */
 export async function clearStaleWalBeforeStandbyStart(
   context: ActionDependencies<
@@ -65,6 +67,12 @@ export async function clearStaleWalBeforeStandbyStart(
     upstreamContext instanceof Error ? findRecordedLineage(context) : upstreamContext.timelineInfo;
   context.archive.followHistory(lineage);
   if (lineage !== null) await discardAbandonedWal(context, lineage, signal);
+  if (upstreamContext instanceof Error) {
+    const task = state.values.assignment?.task;
+    // The first assignment has arrived meanwhile, and names the server to compare with.
+    if (task?.kind === 'standby' && !isAssigned && task.upstream.host !== source.host) return false;
+    if (lineage === null) assertNoMissedRestore(context, report.control.timeline, upstreamContext);
+  } else if (await requireRewindIfDiverged(context, upstreamContext)) return false;
   if (source.slot === null) return true;
   if (upstreamContext instanceof Error) {
     const fields = { upstream: source.server, error: errorMessage(upstreamContext) };
@@ -77,6 +85,39 @@ export async function clearStaleWalBeforeStandbyStart(
   }
   await walConsistency.begin(null);
   return await verifyAgainstUpstream(context, upstreamContext);
+}
+
+/**
+ * Returns true if the standby contains rows that a restore or failover has discarded. PostgreSQL would
+ * serve them until its first attempt to stream. A stopped server makes clients try the next host instead.
+ */
+async function requireRewindIfDiverged(
+  context: ActionDependencies<'environment' | 'postgres' | 'state'>,
+  { upstream, timelineInfo }: UpstreamContext,
+): Promise<boolean> {
+  const { environment, state } = context;
+  if (await hasBackupLabel(dataDirectory(environment.dataVolume))) return false;
+  const own = await readLocalWalState(context);
+  const fork = findForkPoint(own, timelineInfo);
+  // A primary on an earlier timeline may have been rolled back, which the operator must decide.
+  if (typeof fork === 'string' || timelineInfo.timeline <= own.timeline) return false;
+  if (!hasReplayedPastFork(own, fork)) return false;
+  const replicationError = `this server has replayed WAL past ${fork.endLsn}, where ${upstream.server} forked from timeline ${fork.timeline}`;
+  state.set({ rejoin: { ...getRejoinState(state.values.rejoin, upstream), replicationError } });
+  return true;
+}
+
+/** A failover can still start such a standby, because it does so without an upstream. */
+function assertNoMissedRestore(
+  { state }: ActionDependencies<'state'>,
+  timeline: number,
+  cause: Error,
+): void {
+  const { task, settings } = state.values.assignment ?? {};
+  if (task?.kind !== 'standby' || settings?.late !== undefined) return;
+  if (timeline >= (task.readsFromTimeline ?? 0)) return;
+  const message = `could not check whether this server has rows that a restore discarded, because ${task.upstream.server} is unreachable: ${cause.message}`;
+  throw new OperatingError('transient', 'UpstreamUnreachable', message, cause);
 }
 
 /** Whether a stopped server is known to have left the history of the primary's timeline. */
