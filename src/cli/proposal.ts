@@ -1,11 +1,12 @@
 /** Compares the spec in a file with the current spec to determine what `apply` would change. */
 import { statSync } from 'node:fs';
-import { describeOutdatedSource } from '../core/archive/warnings';
 import { describeSpecSource } from '../core/history';
+import { checkSourceArchive, findLatestSource } from '../core/restore/outdated-source';
+import { type ExistingCluster } from '../core/spec/existing-clusters';
 import { isSameSpec } from '../core/spec/compare';
 import { listSpecChangeImpacts, type SpecChangeImpact } from '../core/spec/change-impacts';
-import { hasErrors } from '../core/spec/findings';
-import { isVolumeOfCluster, NO_CLUSTER_LABEL_VALUE, specRecordName } from '../core/names';
+import { hasErrors, type ValidationFinding } from '../core/spec/findings';
+import { NO_CLUSTER_LABEL_VALUE, specRecordName } from '../core/names';
 import { type Spec, type SpecRecord } from '../core/spec/spec';
 import { listExistingClusters, readFormerDefaults, withDataVersion } from '../operator/accept-spec';
 import { loadCluster } from './cluster';
@@ -60,10 +61,13 @@ export async function buildSpecProposal(
     ...buildSpecRecord(spec, document, ports),
     formerDefaults: formerDefaults.get(spec.cluster) ?? [],
   };
-  if (present === null) {
-    const consequences = await outdatedSourceWarnings(ports, spec, others);
-    return { ...compare(null, declared), consequences, nodes };
+  const isApplied = present !== null && isSameSpec(present.value.spec, spec);
+  const refusal = isApplied ? null : await checkRestoreSource(ports, spec, others);
+  if (refusal !== null) {
+    printFindings(ports.output, { ...checked, findings: [refusal] });
+    return null;
   }
+  if (present === null) return { ...compare(null, declared), nodes };
   const record = present.value;
   const proposed = await retryDuringElection(ports, () => withDataVersion(store, declared, record));
   const proposal = { ...compare(record, proposed), nodes };
@@ -100,20 +104,17 @@ function staleFileWarnings(
   return [{ isFinal: false, text }];
 }
 
-/** Warns if a new cluster restores the end of an archive that is behind its own cluster. */
-async function outdatedSourceWarnings(
+async function checkRestoreSource(
   ports: CliPorts,
-  { bootstrap }: Spec,
-  clusters: readonly { readonly cluster: string }[],
-): Promise<readonly SpecChangeImpact[]> {
-  const { volume = '', target } = bootstrap?.restore ?? {};
-  const source = clusters.find(({ cluster }) => isVolumeOfCluster(volume, cluster));
-  if (source === undefined || target?.point.kind !== 'latest') return [];
+  spec: Spec,
+  clusters: readonly ExistingCluster[],
+): Promise<ValidationFinding | null> {
+  const source = findLatestSource(spec, clusters);
+  if (source === null) return null;
   const { view, operatorError } = await retryDuringElection(ports, () =>
-    loadCluster(ports, source.cluster),
+    loadCluster(ports, source),
   );
-  const text = operatorError === null ? describeOutdatedSource(view, volume) : null;
-  return text === null ? [] : [{ isFinal: false, text }];
+  return checkSourceArchive(spec, operatorError === null ? view : null);
 }
 
 const buildSpecRecord = (spec: Spec, document: unknown, { now, user }: CliPorts): SpecRecord => ({

@@ -272,6 +272,13 @@ export class Operator {
     return controller === undefined || controller.isAwaitingReports ? null : controller.status();
   }
 
+  /** Like `informedStatus`, but first waits briefly for the reports. */
+  async informedView(cluster: string): Promise<ClusterView | null> {
+    await this.untilInformed(cluster);
+    const controller = this.#controllers.get(cluster);
+    return controller === undefined || controller.isAwaitingReports ? null : controller.view;
+  }
+
   /** Waits briefly for the first reports to a new leader, from one cluster or from all. */
   async untilInformed(cluster: string | null): Promise<void> {
     const { clock } = this.#ports;

@@ -4,12 +4,14 @@ import { type ImageClient } from '../adapters/swarm/images';
 import { NO_CLUSTER_LABEL_VALUE } from '../core/names';
 import { type Store, type Swarm } from '../core/ports';
 import { identityRecordName } from '../core/recovery/identity';
+import { checkSourceArchive, findLatestSource } from '../core/restore/outdated-source';
 import { type SpecAllowlists } from '../core/spec/allowlists';
 import { divideClusters, type SourceClusters } from '../core/spec/file-sources';
 import { checkImageVersion } from '../core/spec/image-version';
 import { type FileSource, type SpecRecord } from '../core/spec/spec';
 import { type ClusterIdentity } from '../core/state';
 import { listExistingClusters, readFormerDefaults } from './accept-spec';
+import { type Operator } from './operator';
 
 export interface ValidationPorts {
   readonly store: Store;
@@ -17,12 +19,13 @@ export interface ValidationPorts {
   readonly images: Pick<ImageClient, 'find'>;
   readonly allowed: SpecAllowlists;
   readonly operatorImage: string;
+  readonly operator: Pick<Operator, 'informedView'>;
 }
 
 export async function validateSubmittedDocument(
   document: unknown,
   source: FileSource,
-  { store, swarm, images, allowed: lists, operatorImage }: ValidationPorts,
+  { store, swarm, images, allowed: lists, operatorImage, operator }: ValidationPorts,
 ): Promise<ValidationResult> {
   const others = await listExistingClusters(store);
   const allowed = { ...lists, operatorImage, ...(await readSourceClusters(store, source)) };
@@ -30,7 +33,12 @@ export async function validateSubmittedDocument(
   const context = { ...(await swarm.observe(NO_CLUSTER_LABEL_VALUE)), allowed, formerDefaults };
   const result = validateDocument(document, others, context);
   const { spec } = result;
-  if (spec?.image == null) return result;
+  if (spec === null) return result;
+  const original = findLatestSource(spec, others);
+  const lag =
+    original === null ? null : checkSourceArchive(spec, await operator.informedView(original));
+  if (lag !== null) return { spec: null, document, findings: [lag] };
+  if (spec.image === null) return result;
   const { dataVersion } = others.find(({ cluster }) => cluster === spec.cluster) ?? {};
   const { environment = [] } = (await images.find(spec.image)) ?? {};
   const finding = checkImageVersion(environment, spec, dataVersion);

@@ -617,6 +617,7 @@ class World {
         images: { find: () => Promise.resolve(null) },
         operator: {
           clusters: () => this.#clusters,
+          informedView: () => Promise.resolve(null),
           specRecord: (cluster) => this.#specs.get(cluster) ?? null,
           refuseSpec: (cluster, message) => void this.refusals.set(cluster ?? '', message),
           setSourceProblem: (cluster, trouble) => void this.troubles.set(cluster, trouble),

@@ -80,7 +80,7 @@ describe('pgswarm apply with several files', () => {
     expect(await apply(hers)).not.to.include('older');
   });
 
-  it('warns when a new cluster restores the end of an archive that is behind', async () => {
+  it('refuses to restore the end of an archive that is behind', async () => {
     const planRestore = async (server: string, target: string): Promise<string> => {
       const archive = {
         last: null,
@@ -96,14 +96,15 @@ describe('pgswarm apply with several files', () => {
       const restore = `  bootstrap: { restore: { from: orders, server: ${server}, target: { ${target} } } }`;
       const output = recordingOutput();
       const path = file('copy.yaml', `${text('copy', 209)}${restore}`);
-      expect(await runCli(['apply', path], portsOf(swarm, output)), output.text()).to.equal(0);
-      return output.text().replaceAll(/\s+/g, ' ');
+      const code = await runCli(['apply', path], portsOf(swarm, output));
+      expect((await swarm.store.read('pgswarm.copy.spec')) !== null).to.equal(code === 0);
+      return `${code}: ${output.text().replaceAll(/\s+/g, ' ')}`;
     };
-    expect(await planRestore('pg2', 'latest: true')).to.include(
-      'WAL archiving on pg2 of cluster orders is 34 s behind',
+    expect(await planRestore('pg2', 'latest: true')).to.match(
+      /^1: .*is 34 s behind.*a different server's archive, or specify an explicit target/,
     );
-    expect(await planRestore('pg1', 'latest: true')).not.to.include('may lack commits');
-    expect(await planRestore('pg2', 'immediate: true')).not.to.include('may lack commits');
+    expect(await planRestore('pg1', 'latest: true')).to.match(/^0: /);
+    expect(await planRestore('pg2', 'immediate: true')).to.match(/^0: /);
   });
 
   it('applies no file if any file is invalid', async () => {

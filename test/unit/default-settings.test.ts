@@ -140,6 +140,7 @@ describe('a cluster from before version 0.6.0', () => {
     const swarm = await formerWorld();
     const access = portsOf(swarm, recordingOutput()).connect();
     const { spec } = await validateSubmittedDocument(document({ primary: 'pg2' }), 'git', {
+      operator: { informedView: () => Promise.resolve(null) },
       store: swarm.store,
       swarm: access,
       images: { find: () => Promise.resolve(null) },

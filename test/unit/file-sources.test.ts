@@ -76,6 +76,7 @@ describe('the clusters that a file from Git or the watched directory can reach',
     sources = '',
   ): Promise<readonly string[]> {
     const { findings } = await validateSubmittedDocument(file, source, {
+      operator: { informedView: () => Promise.resolve(null) },
       store,
       swarm: { observe: () => Promise.resolve({ ...running().observation.swarm!, networks: [] }) },
       images: { find: () => Promise.resolve(null) },

@@ -31,7 +31,13 @@ import { validateSubmittedDocument, type ValidationPorts } from '../validate-spe
 export interface GitSourceDependencies extends ValidationPorts {
   readonly operator: Pick<
     Operator,
-    'clusters' | 'refuseSpec' | 'setSourceProblem' | 'setSourceWarning' | 'specRecord' | 'written'
+    | 'clusters'
+    | 'informedView'
+    | 'refuseSpec'
+    | 'setSourceProblem'
+    | 'setSourceWarning'
+    | 'specRecord'
+    | 'written'
   >;
   readonly log: Log;
   readonly clock: Pick<Clock, 'now'>;
