@@ -83,8 +83,9 @@ export function renderScratchServerSettings(settings: ScratchServerSettings): st
   const needed = Object.entries(minimums).map(
     ([name, value]) => [name, String(Math.max(value, Number(parameters[name]) || 0))] as const,
   );
-  const mayRunJobs =
-    (parameters['shared_preload_libraries'] ?? '') !== '' && target.action === 'promote';
+  // At the end of the WAL, PostgreSQL promotes regardless of the action.
+  const isPromoted = target.action === 'promote' || target.point.kind === 'latest';
+  const mayRunJobs = (parameters['shared_preload_libraries'] ?? '') !== '' && isPromoted;
   return text([
     '# Written by pgswarm for a copy that is thrown away.',
     '',
