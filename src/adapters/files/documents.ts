@@ -112,7 +112,7 @@ function decode(bytes: Buffer, encoding: Encoding): string | null {
 type Encoding = 'utf-8' | 'utf-16le' | 'utf-16be';
 
 /** Detects UTF-16 from the byte order mark, or from the zero byte of a leading ASCII character. */
-function detectEncoding([first = 0, second = 0]: Buffer): Encoding {
+export function detectEncoding([first = 0, second = 0]: Buffer): Encoding {
   const isPlain = (byte: number): boolean => byte >= 9 && byte < 127;
   if ((first === 0xff && second === 0xfe) || (isPlain(first) && second === 0)) return 'utf-16le';
   if ((first === 0xfe && second === 0xff) || (first === 0 && isPlain(second))) return 'utf-16be';

@@ -3,8 +3,9 @@
  * a command-line argument.
  */
 import { open, readFile, rm } from 'node:fs/promises';
+import { detectEncoding } from '../../adapters/files/documents';
 import { decryptRecoveryFile, parseRecoveryFile } from '../../adapters/files/recovery-file';
-import { errorMessage } from '../../core/errors';
+import { errorMessage, hasErrorCode } from '../../core/errors';
 import { type RecoveryFileContents } from '../../core/recovery/contents';
 import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
@@ -48,14 +49,20 @@ export async function openRecoveryFile(
   passphraseFile: string | undefined,
 ): Promise<RecoveryFileContents> {
   const encrypted = parseRecoveryFile((await readLocalFile(path)).toString());
-  return decryptRecoveryFile(encrypted, await readPassphrase(ports, passphraseFile));
+  const { text, undecoded } = await readPassphrase(ports, passphraseFile);
+  try {
+    return decryptRecoveryFile(encrypted, text);
+  } catch (error) {
+    if (text === undecoded || !hasErrorCode(error, 'WrongPassphrase')) throw error;
+    return decryptRecoveryFile(encrypted, undecoded);
+  }
 }
 
 export async function readNewPassphrase(
   ports: CliPorts,
   file: string | undefined,
 ): Promise<string> {
-  const passphrase = await readPassphrase(ports, file);
+  const { text: passphrase } = await readPassphrase(ports, file);
   if (passphrase.length < MIN_PASSPHRASE_LENGTH) {
     throw createCommandError(
       'PassphraseRefused',
@@ -68,10 +75,20 @@ export async function readNewPassphrase(
   return passphrase;
 }
 
-const readPassphrase = async (ports: CliPorts, file: string | undefined): Promise<string> =>
-  file === undefined
-    ? await prompt(ports, 'Passphrase: ')
-    : (await readLocalFile(file)).toString().replace(/[\r\n]+$/, '');
+/** Before 0.6.0, files were encrypted with `undecoded`, which is read as UTF-8 and keeps a BOM. */
+async function readPassphrase(
+  ports: CliPorts,
+  file: string | undefined,
+): Promise<{ readonly text: string; readonly undecoded: string }> {
+  if (file === undefined) {
+    const text = await prompt(ports, 'Passphrase: ');
+    return { text, undecoded: text };
+  }
+  const bytes = await readLocalFile(file);
+  const trim = (line: string): string => line.replace(/[\r\n]+$/, '');
+  const text = new TextDecoder(detectEncoding(bytes)).decode(bytes);
+  return { text: trim(text), undecoded: trim(bytes.toString()) };
+}
 
 async function prompt({ output }: CliPorts, question: string): Promise<string> {
   const answer = await output.prompt(question, { isSecret: true });
