@@ -143,7 +143,7 @@ const createRecoveryFileCommand = (ports: CliPorts, setExitCode: ExitCodeHandler
     .option('--from-off-site', 'extract: write cluster files that restore the off-site copies')
     .option(
       '--site-is-lost',
-      'extract: like --from-off-site, but also resume uploads to those copies',
+      'extract: like --from-off-site, but also resume uploads, subscriptions and jobs',
     )
     .action(
       async (action: 'export' | 'show' | 'extract', file: string, options: RecoveryFileOptions) => {

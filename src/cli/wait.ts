@@ -220,7 +220,8 @@ export async function waitUntilReady(
       ports.output.print(line);
     }
     for (const { reason, message } of status.warnings ?? []) {
-      if (reason === 'SubscriptionDisabled') ports.output.note(`warning: ${message}`);
+      if (reason === 'CopyHeld' || reason === 'SubscriptionDisabled')
+        {ports.output.note(`warning: ${message}`);}
     }
     if (!status.conditions.some(isAwaitingCutover)) return printReady(ports, status);
     ports.output.print(`${cluster} follows its source. To switch, run: pgswarm cutover ${cluster}`);

@@ -13,6 +13,7 @@ import { buildReplacementVolume } from './restore/lost-volume';
 import { nodeAddresses } from './swarm/nodes';
 import { isTransparentEndpoint } from './endpoint/status';
 import { runsProxy } from './swarm/endpoints';
+import { holdSubscriptionsAndJobs, isHeldCopy } from './restore/held-copy';
 import { isRestoring } from './restore/task';
 import { buildEndpointSettings } from './endpoint/settings';
 import { assignedLeaseContract } from './failover/contract';
@@ -92,10 +93,15 @@ function buildKeySettings({
 
 /** Builds the complete assignment for a server. */
 export function buildAssignment(view: ClusterView, server: ServerView): Assignment {
-  const assignment = withImport(assignmentFromRecord(view, server), view, server);
+  const assignment = withImport(withHold(assignmentFromRecord(view, server), view), view, server);
   const upstream = (): Upstream => primaryAsUpstream(view, server.spec);
   return withRollbackProtection(withMajorUpgrade(assignment, view, server, upstream), view, server);
 }
+
+const withHold = (assignment: Assignment, view: ClusterView): Assignment =>
+  isHeldCopy(view)
+    ? { ...assignment, settings: holdSubscriptionsAndJobs(assignment.settings) }
+    : assignment;
 
 function withImport(
   assignment: Assignment,
@@ -445,8 +451,9 @@ function bootstrapTask(
     return wait('the cluster file does not specify a backup to restore');
   }
   if (!canImport(spec, report)) return wait('this version of pgswarm cannot import a server');
+  const { replacesOriginal: _, ...source } = spec.bootstrap ?? {};
   return volume?.kind === 'empty'
-    ? { kind: 'initialise', volumeId: volumeIdForTerm(state, name), ...spec.bootstrap }
+    ? { kind: 'initialise', volumeId: volumeIdForTerm(state, name), ...source }
     : wait('the server is initialized and is about to become the first primary');
 }
 

@@ -346,6 +346,7 @@ type WarningReason =
   | 'Md5PasswordsAllowed'
   | 'FailoverUnavailable'
   | 'AsynchronousByDefault'
+  | 'CopyHeld'
   | 'NotificationsFailing'
   | 'RecordsMissing'
   | 'RecordsUnprotected'

@@ -212,6 +212,8 @@ export interface ClusterState {
   /** The active restore drill schedule. */
   readonly drillSchedule: ScheduleState | null;
   readonly lastPreview: ScratchRestoreResult | null;
+  /** Set in a restored cluster until it replaces its source. See `restore/held-copy.ts`. */
+  readonly isHeldCopy?: true;
   /** The import from which the cluster was created. */
   readonly import?: ImportTask;
   /** The major version of the data; absent until a major upgrade has been declared. */
@@ -610,6 +612,7 @@ export interface ClusterIdentity extends UpgradeMemory, Pick<SpecRecord, 'former
   readonly logins?: LoginRotations;
   /** The sources that managed the cluster, and whose files may therefore start it again. */
   readonly fileSources?: readonly FileSource[];
+  readonly isHeldCopy?: true;
   /** The data volumes at the time of the deletion. A recovery file omits them, because it gets old. */
   readonly lastVolumes?: readonly (ServerWithStorage & { readonly volumeId: string })[];
   /**

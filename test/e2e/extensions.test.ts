@@ -121,6 +121,44 @@ describe('extensions on a real Swarm', function () {
     await expectJobToRun();
   });
 
+  it('run no jobs in a restored copy until it replaces the original', async () => {
+    const applyCopy = async (replacesOriginal: boolean): Promise<unknown> => {
+      const file = `{ apiVersion: pgswarm.dev/v1, kind: PostgresCluster, metadata: { name: copy }, spec: {
+  image: '${IMAGE}', primary: pg1, servers: [{ name: pg1, node: { hostname: n1 }, port: 5442 }],
+  postgres: { version: 17, parameters: { cron.use_background_workers: 'on', max_worker_processes: 16 } },
+  databases: [{ name: app, extensions: [timescaledb] }, { name: jobs, extensions: [pg_cron] }],
+  bootstrap: { replacesOriginal: ${replacesOriginal}, restore: { from: ${CLUSTER}, server: pg1, target: { latest: true } } } } }`;
+      return await deployment.mustPgswarm(
+        'apply',
+        '-f',
+        deployment.file('copy.yaml', file),
+        '--wait=300',
+      );
+    };
+    const isAnyRunning = async (): Promise<string> => {
+      const query = `select exists (select from ticks where at > pg_postmaster_start_time()),
+        exists (select from pg_stat_activity where backend_type like 'TimescaleDB%Scheduler%')`;
+      return (
+        await deployment.mustPgswarm(
+          'psql',
+          'copy',
+          '--superuser',
+          '--',
+          '-qAt',
+          '-djobs',
+          '-c',
+          query,
+        )
+      ).trim();
+    };
+    await applyCopy(false);
+    await expectJobToRun();
+    expect(await isAnyRunning()).to.equal('f|f');
+    await applyCopy(true);
+    await eventually(async () => expect(await isAnyRunning()).to.equal('t|t'));
+    await deployment.mustPgswarm('delete', 'copy', '--volumes', '--yes');
+  });
+
   it('are restored from a dump', async () => {
     const output = await deployment.mustPgswarm('backup', CLUSTER, '--method=dump');
     const [id = ''] = /\d{8}T\d{6}Z/.exec(output) ?? [];

@@ -177,14 +177,18 @@ describe('the subscriptions of a cluster that was restored from an archive', fun
     await copy.server.die();
   });
 
-  it('resume after a disaster if they are declared, or once the user enables them', async () => {
+  it('resume after a disaster once they are assigned, or once the user enables them', async () => {
     await production.server.die();
     renameSync(join(production.server.home, 'archive'), join(root, 'saved'));
     rmSync(production.server.home, { recursive: true });
     publish(4);
 
-    const successor = await start('production', [declared], join(root, 'saved'));
-    expect(await successor.server.sql(ENABLED)).to.equal('declared');
+    const successor = await start('production', [], join(root, 'saved'));
+    expect(await successor.server.sql(ENABLED)).to.equal('');
+    await successor.leader.until('pg1', ({ logical }) => logical?.disabledByRestore?.length === 2);
+    successor.leader.assign('pg1', PRIMARY, { settings: settingsOf([declared]) });
+    await eventually(async () => expect(await successor.server.sql(ENABLED)).to.equal('declared'));
+    await successor.leader.until('pg1', ({ logical }) => logical?.subscriptions.length === 1);
     expect((await reconciled(successor))?.disabledByRestore).to.deep.equal([
       { name: 'manual', database: 'postgres', wasDeclared: false },
     ]);
@@ -194,5 +198,12 @@ describe('the subscriptions of a cluster that was restored from an archive', fun
       await eventually(async () => expect(await successor.server.sql(newest)).to.equal('4'));
     }
     await successor.leader.until('pg1', ({ logical }) => logical?.disabledByRestore === undefined);
+
+    await successor.server.sql('alter subscription declared disable');
+    await successor.leader.until(
+      'pg1',
+      ({ logical }) => logical?.subscriptions[0]?.problem?.includes('is disabled') === true,
+    );
+    expect(await successor.server.sql(ENABLED)).to.equal('manual');
   });
 });

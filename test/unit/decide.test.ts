@@ -673,6 +673,13 @@ const CASES: readonly Case[] = [
     rule: 'recovery-data-missing',
   },
   {
+    name: 'a restored copy is declared to replace the original',
+    situation: withSpec(withState(running(), { isHeldCopy: true }), {
+      bootstrap: { replacesOriginal: true },
+    }),
+    rule: 'copy-replaces-original',
+  },
+  {
     name: 'the primary has reported the logins in adopted data',
     situation: withReport(withState(running(), { inheritedPasswords: 'pending' }), 'pg1', {
       workers: [],

@@ -3,8 +3,8 @@ import { expect } from 'chai';
 import { collectWarnings } from '../../src/core/conditions/warnings';
 import { type ObservedSubscription } from '../../src/core/postgres/subscriptions';
 import {
+  isDisabledByRestore,
   listDisabledSubscriptions,
-  selectInheritedSubscriptions,
 } from '../../src/core/restore/inherited-subscriptions';
 import { buildClusterView } from '../../src/core/build-view';
 import { running, withReport } from '../support/world';
@@ -12,18 +12,18 @@ import { running, withReport } from '../support/world';
 const SEEN: ObservedSubscription = {
   ...{ oid: 7, name: 'sales', database: 'app', publications: ['sales'], slot: 'sales' },
   ...{ connection: 'host=production', isEnabled: true, hasWorker: false },
-  ...{ synchronousCommit: 'off', errors: 0 },
+  ...{ synchronousCommit: 'off', errors: 0, rowVersion: '750' },
 };
-const DECLARED = { ...SEEN, slot: 'sales' };
-const INHERITED = [{ oid: 7, wasEnabled: true }];
+const INHERITED = [{ oid: 7, wasEnabled: true, rowVersion: '750' }];
 
 describe('inherited subscriptions', () => {
-  it('stay enabled only if the new cluster declares them exactly as they are', () => {
-    expect(selectInheritedSubscriptions([SEEN], [DECLARED])).to.deep.equal([]);
-    for (const change of [{ slot: 'copy' }, { connection: 'host=test' }, { publications: ['a'] }]) {
-      const declared = [{ ...DECLARED, ...change }];
-      expect(selectInheritedSubscriptions([SEEN], declared)).to.deep.equal(INHERITED);
-    }
+  it('may be resumed only if nothing but the restore has disabled them', () => {
+    const disabled = { ...SEEN, isEnabled: false };
+    expect(isDisabledByRestore(disabled, INHERITED)).to.equal(true);
+    expect(isDisabledByRestore({ ...disabled, rowVersion: '751' }, INHERITED)).to.equal(false);
+    const neverEnabled = { oid: 7, wasEnabled: false, rowVersion: '750' };
+    const ofEarlierRelease = { oid: 7, wasEnabled: true };
+    expect(isDisabledByRestore(disabled, [neverEnabled, ofEarlierRelease])).to.equal(false);
   });
 
   it('are reported until they are enabled, detached from their slot or recreated', () => {
@@ -48,6 +48,6 @@ describe('inherited subscriptions', () => {
       .map(({ message }) => message);
     expect(manual).to.include('ALTER SUBSCRIPTION "manual" ENABLE');
     expect(manual).to.include('SET (slot_name = NONE); DROP SUBSCRIPTION "manual"');
-    expect(declared).to.include('declare it in spec.subscriptions').and.not.to.include('ENABLE');
+    expect(declared).to.include('declares it in spec.subscriptions').and.not.to.include('ENABLE');
   });
 });

@@ -111,7 +111,14 @@ const WANTED: DesiredSubscription = {
 const SEEN: ObservedSubscription = {
   ...{ oid: 16_400, name: 'sales', database: 'reports' },
   ...{ publications: ['sales'], slot: WANTED.slot },
-  ...{ connection: 'host=a', isEnabled: true, hasWorker: true, synchronousCommit: 'on', errors: 0 },
+  ...{
+    connection: 'host=a',
+    isEnabled: true,
+    hasWorker: true,
+    rowVersion: '750',
+    synchronousCommit: 'on',
+    errors: 0,
+  },
 };
 const SLOT = { isActive: true, isLost: false, lagBytes: 0 };
 const PUBLISHER: ObservedPublisher = {

@@ -2,7 +2,11 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { decryptRecoveryFile, parseRecoveryFile } from '../../src/adapters/files/recovery-file';
+import {
+  decryptRecoveryFile,
+  encryptRecoveryFile,
+  parseRecoveryFile,
+} from '../../src/adapters/files/recovery-file';
 import { Docker } from '../../src/adapters/swarm/docker';
 import { type InstallationClient } from '../../src/adapters/swarm/installation';
 import { ensureNextRootKey } from '../../src/adapters/swarm/root-key';
@@ -14,6 +18,7 @@ import {
   withSingleRootKey,
 } from '../../src/core/installation/service-spec';
 import { NEXT_ROOT_KEY_SECRET, ROOT_KEY_SECRET } from '../../src/core/names';
+import { buildRecoveryClusterFile } from '../../src/core/recovery/contents';
 import { applySpecDefaults } from '../../src/core/spec/defaults';
 import { createInitialClusterState, type ClusterState } from '../../src/core/state';
 import { recordKeyRotation } from '../../src/core/transitions/credentials';
@@ -225,4 +230,46 @@ describe('the recovery file', function () {
     expect(bucket?.bootstrap?.restore?.remoteOf).to.equal('orders');
     expect(await pgswarm('validate -f DIR/bucket/orders.yaml')).to.match(/^0: /);
   });
+
+  it('resumes subscriptions and jobs only if the site is lost, and never those of a held copy', () => {
+    const from = { hosts: ['shop:5432'], user: 'copy', passwordSecret: 'copy' };
+    const file = document({
+      archive: { remote: { secret: 'keys', volume: 'nfs' } },
+      subscriptions: [{ name: 'sales', publications: ['sales'], from }],
+      bootstrap: { replacesOriginal: true },
+    });
+    const saved = {
+      name: 'orders',
+      identity: IDENTITY,
+      document: file,
+      primary: null,
+      requiredSecrets: [],
+    };
+    const rehearsal = buildRecoveryClusterFile(saved, 'off-site')?.spec;
+    expect(rehearsal).not.to.have.property('subscriptions');
+    expect(rehearsal?.bootstrap).to.have.all.keys('restore');
+    const lost = { lostAt: '2026-11-21T17:14:59Z' };
+    const successor = buildRecoveryClusterFile(saved, lost)?.spec;
+    expect(successor?.subscriptions).to.deep.equal(file.spec.subscriptions);
+    expect(successor?.bootstrap?.replacesOriginal).to.equal(true);
+    const copy = { ...saved, identity: { ...IDENTITY, isHeldCopy: true as const } };
+    expect(buildRecoveryClusterFile(copy, lost)?.spec.bootstrap?.replacesOriginal).to.equal(false);
+  });
+
+  for (const encoding of ['utf8', 'utf16le'] as const) {
+    it(`opens with a passphrase file in ${encoding} with a BOM, even if 0.5.0 misread that file`, async () => {
+      const bytes = Buffer.from(`\uFEFF${PASSPHRASE}\r\n`, encoding);
+      writeFileSync(join(directory, 'passphrase'), bytes);
+      const contents = decryptRecoveryFile(
+        parseRecoveryFile(readFileSync(FIXTURE, 'utf8')),
+        PASSPHRASE,
+      );
+      const misread = bytes.toString().replace(/[\r\n]+$/, '');
+      writeFileSync(join(directory, 'old'), encryptRecoveryFile(contents, misread));
+      for (const file of ['FIXTURE', 'DIR/old']) {
+        const line = `recovery-file show ${file} --passphrase-file DIR/passphrase`;
+        expect(await pgswarm(line, null)).to.match(/^0: /);
+      }
+    });
+  }
 });

@@ -17,8 +17,10 @@ import {
   type SubscriberTableState,
   describeSubscriptionDropFailure,
 } from '../../core/postgres/subscriptions';
+import { quoteSqlIdentifier } from '../../core/postgres/declared';
 import { type DisabledSubscription } from '../../core/protocol';
 import {
+  isDisabledByRestore,
   listDisabledSubscriptions,
   type InheritedSubscription,
 } from '../../core/restore/inherited-subscriptions';
@@ -36,7 +38,8 @@ import { awaitPublicationSwitch, queryPublisher } from './publisher';
 
 /** PostgreSQL 19 renamed `sync_error_count`. */
 const SUBSCRIPTIONS = `
-select s.oid, subname as name, datname as database, array_to_json(subpublications) as publications,
+select s.oid, s.xmin::text as "rowVersion",
+       subname as name, datname as database, array_to_json(subpublications) as publications,
        subslotname as slot, subconninfo as connection, subenabled as "isEnabled",
        subsynccommit as "synchronousCommit",
        coalesce((select remote_lsn - '0/0' from pg_replication_origin_status
@@ -102,7 +105,7 @@ export interface SubscriberContext {
   readonly systemIdentifier: string;
 }
 
-export type SubscriberIdentity = Omit<SubscriberContext, 'address' | 'binDirectory'>;
+type SubscriberIdentity = Omit<SubscriberContext, 'address' | 'binDirectory'>;
 
 export interface DesiredSubscriptions {
   /** The subscriptions that came with data restored from another cluster. */
@@ -128,7 +131,7 @@ export interface EnsureSubscriptionsResult {
   readonly disabledByRestore: readonly DisabledSubscription[];
 }
 
-export const querySubscriptions = async (
+const querySubscriptions = async (
   connection: LocalConnection,
 ): Promise<readonly ObservedSubscription[]> =>
   await queryRows<ObservedSubscription>(connection, SUBSCRIPTIONS);
@@ -193,7 +196,7 @@ export function subscriptionSlotName(
   return `${words.slice(0, SLOT_PREFIX_LENGTH_MAX)}_${digest.slice(0, SLOT_DIGITS)}`;
 }
 
-export function buildDesiredSubscription(
+function buildDesiredSubscription(
   subscriber: SubscriberIdentity,
   spec: SubscriptionSpec,
 ): Omit<DesiredSubscription, 'isSynchronous'> {
@@ -279,7 +282,7 @@ interface ReconcileInput {
 /** Reconciles one subscription and checks that it is replicating. */
 async function reconcileSubscription(
   context: SubscriberContext,
-  { isSynchronous, passwordOf, getRecentError }: DesiredSubscriptions,
+  { isSynchronous, passwordOf, getRecentError, inherited = [] }: DesiredSubscriptions,
   { spec, observed, done }: ReconcileInput,
 ): Promise<ReconcileResult> {
   const { name, from } = spec;
@@ -303,6 +306,7 @@ async function reconcileSubscription(
         done,
         publisher: kept ?? publisher,
         recentError: getRecentError(name),
+        resumes: observed !== undefined && isDisabledByRestore(observed, inherited),
       },
     );
     if (kept === null) return result;
@@ -326,7 +330,9 @@ async function applySubscriptionChange(
     done,
     publisher,
     recentError,
+    resumes,
   }: Omit<ReconcileInput, 'spec'> & {
+    readonly resumes: boolean;
     readonly publisher: ObservedPublisher;
     readonly recentError: string | null;
   },
@@ -336,10 +342,13 @@ async function applySubscriptionChange(
     const values = [wanted.name, JSON.stringify(publisher.tables)];
     const [tables = NO_TABLES] = await queryRows<SubscriberTableState>(connection, TABLES, values);
     const change = planSubscriptionChange(wanted, observed, { publisher, tables, majorVersion });
-    await runStatements(connection, change.statements, done);
+    const enable = resumes ? [`alter subscription ${quoteSqlIdentifier(wanted.name)} enable`] : [];
+    await runStatements(connection, [...change.statements, ...enable], done);
     const gaps = await findPublicationGaps(connection, wanted.name, publisher, observed);
     const stall =
-      observed === undefined ? null : detectSubscriptionStall(observed, { publisher, recentError });
+      observed === undefined || resumes
+        ? null
+        : detectSubscriptionStall(observed, { publisher, recentError });
     const lag = publisher.slot === null ? {} : { lagBytes: publisher.slot.lagBytes };
     // A transient stall is hidden for a while, and must not hide a gap.
     const certain = gaps === null ? {} : { mayBeTransient: false };

@@ -118,6 +118,11 @@ async function runExtract(
   output.note(
     `These files were saved at ${exportedAt}. Before you apply them, add any later changes, especially to the servers, the retention policy and the off-site location.`,
   );
+  if (fromOffSite && !siteIsLost) {
+    output.note(
+      'These files are for a rehearsal: the clusters will run no subscriptions or scheduled jobs, and upload nothing. If the original clusters are permanently gone, use --site-is-lost instead.',
+    );
+  }
   return EXIT_SUCCESS;
 }
 

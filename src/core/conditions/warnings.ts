@@ -6,6 +6,7 @@ import { listUsableBackups } from './recovery';
 import { currentLayout } from '../what-if/quorum-loss';
 import { buildQuorumWarning } from '../what-if/quorum-warning';
 import { describeLeftoverRoles } from '../postgres/declared-messages';
+import { describeCopyHold } from '../restore/held-copy';
 import { describeDisabledSubscription } from '../restore/inherited-subscriptions';
 import { describeOutdatedRecoveryFile } from '../recovery/freshness';
 import { listEndpointWarnings } from '../endpoint/health';
@@ -43,12 +44,14 @@ export function collectWarnings(view: ClusterView): readonly ClusterWarning[] {
   if (state.systemIdentifier === null || situation.record.deletion !== null) return [];
   const quorum = buildQuorumWarning(currentLayout(spec, state, view.swarm?.nodes ?? []));
   const outdated = describeOutdatedRecoveryFile(view);
+  const hold = describeCopyHold(view);
   return [
     ...checkDatabase(view),
     ...checkLeftoverRoles(view),
     ...(spec.postgres.allowMd5Passwords === true ? [MD5_PASSWORDS] : []),
     ...view.servers.flatMap((server) => listServerWarnings(server, view)),
     ...checkFailover(view),
+    ...(hold === null ? [] : [{ reason: 'CopyHeld' as const, message: hold }]),
     ...checkSubscriptions(view),
     ...checkBackups(view),
     ...checkRetention(view),

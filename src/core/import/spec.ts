@@ -7,6 +7,7 @@ import { type Spec } from '../spec/spec';
 
 export function checkImportSpec({ bootstrap }: SpecDraft): ValidationFinding[] {
   if (bootstrap === undefined || 'restore' in bootstrap !== 'import' in bootstrap) return [];
+  if ('replacesOriginal' in bootstrap && !('import' in bootstrap)) return [];
   return [
     createFieldError(
       'spec.bootstrap',

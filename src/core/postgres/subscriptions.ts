@@ -32,6 +32,8 @@ export interface DesiredSubscription {
 
 export interface ObservedSubscription {
   readonly oid: number;
+  /** The `xmin` of the catalog row. */
+  readonly rowVersion: string;
   readonly name: string;
   readonly database: string;
   readonly publications: readonly string[];

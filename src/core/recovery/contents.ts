@@ -84,6 +84,14 @@ export function buildRecoveryClusterFile(
   }
   if (spec.archive?.remote === undefined) return null;
   const restore = { remote: true, from: name, target: { latest: true } } as const;
-  const upload = source === 'off-site' ? {} : { upload: true, ...source };
-  return { ...document, spec: { ...spec, bootstrap: { restore: { ...restore, ...upload } } } };
+  if (source === 'off-site') {
+    // No edit of a rehearsal's `bootstrap` may hand it the slots of the running original.
+    const { subscriptions: _, ...rehearsal } = spec;
+    return { ...document, spec: { ...rehearsal, bootstrap: { restore } } };
+  }
+  const bootstrap = {
+    replacesOriginal: identity.isHeldCopy !== true,
+    restore: { ...restore, upload: true, ...source },
+  };
+  return { ...document, spec: { ...spec, bootstrap } };
 }

@@ -35,12 +35,13 @@ export const selectUpgradeMemory = ({
 });
 
 export function clusterIdentity(state: ClusterState): ClusterIdentity {
-  const { uid, systemIdentifier, logins, predecessor } = state;
+  const { uid, systemIdentifier, logins, isHeldCopy, predecessor } = state;
   if (systemIdentifier === null && predecessor !== undefined) return predecessor;
   return {
     uid,
     systemIdentifier,
     ...(logins === undefined ? {} : { logins }),
+    ...(isHeldCopy === undefined ? {} : { isHeldCopy }),
     ...selectUpgradeMemory(state),
   };
 }

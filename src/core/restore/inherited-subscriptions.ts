@@ -4,40 +4,30 @@
  * sent through a slot, so the source cluster would miss every change that the copy received.
  */
 import { quoteSqlIdentifier } from '../postgres/declared';
-import { hasSameElements } from '../postgres/publications';
-import {
-  formatDropKeepingSlot,
-  type DesiredSubscription,
-  type ObservedSubscription,
-} from '../postgres/subscriptions';
+import { formatDropKeepingSlot, type ObservedSubscription } from '../postgres/subscriptions';
 import { type DisabledSubscription } from '../protocol';
 
 /** A subscription that came with the restored data and that the restore left disabled. */
 export interface InheritedSubscription {
   readonly oid: number;
   readonly wasEnabled: boolean;
+  /** The version of its catalog row after the restore. Absent before 0.6.0. */
+  readonly rowVersion?: string;
 }
 
 /**
- * Selects every subscription except those that this cluster declares exactly as they are. The slot
- * name depends on the cluster's name, so only a cluster that is recovered under its original name
- * can declare one.
+ * Whether the restore is the only reason why a subscription is disabled. Any later change creates a
+ * new row version, also on the standbys, so a subscription that a user disables stays disabled.
  */
-export const selectInheritedSubscriptions = (
-  present: readonly ObservedSubscription[],
-  declared: readonly Omit<DesiredSubscription, 'isSynchronous'>[],
-): readonly InheritedSubscription[] =>
-  present
-    .filter(
-      (seen) =>
-        !declared.some(
-          ({ slot, connection, publications }) =>
-            slot === seen.slot &&
-            connection === seen.connection &&
-            hasSameElements(publications, seen.publications),
-        ),
-    )
-    .map(({ oid, isEnabled }) => ({ oid, wasEnabled: isEnabled }));
+export const isDisabledByRestore = (
+  seen: ObservedSubscription,
+  inherited: readonly InheritedSubscription[],
+): boolean =>
+  !seen.isEnabled &&
+  inherited.some(
+    ({ oid, wasEnabled, rowVersion }) =>
+      wasEnabled && oid === seen.oid && rowVersion === seen.rowVersion,
+  );
 
 /** Lists the subscriptions that the restore disabled and that the user has not dealt with yet. */
 export const listDisabledSubscriptions = (
@@ -61,7 +51,7 @@ export function describeDisabledSubscription({
 }: DisabledSubscription): string {
   const drop = `To remove it and keep the slot, run \`${formatDropKeepingSlot(name)}\`.`;
   const resume = wasDeclared
-    ? 'To replicate again, remove it, truncate its tables and declare it in spec.subscriptions.'
+    ? 'It resumes if this cluster has the name of the source, replaces it (spec.bootstrap.replacesOriginal) and declares it in spec.subscriptions. To use a new slot instead, remove it and truncate its tables.'
     : `If the source cluster is permanently gone, run \`ALTER SUBSCRIPTION ${quoteSqlIdentifier(name)} ENABLE\`; changes that the source cluster received after the recovery target are not resent.`;
   return `The restore disabled subscription ${name} in database ${database}, because it uses the source cluster's replication slot. ${resume} ${drop}`;
 }

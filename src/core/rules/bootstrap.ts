@@ -10,6 +10,7 @@ import { PROTOCOL_0_2_0, type Report, type VolumeTag } from '../protocol';
 import { describeAbandonedLocation } from '../recovery/identity';
 import { withInheritedPasswords } from '../recovery/passwords';
 import { describeBootstrapRestore, RESTORE_REFUSALS } from '../restore/bootstrap';
+import { withCopyHold } from '../restore/held-copy';
 import {
   findInitializingServer,
   type ServerView,
@@ -168,7 +169,7 @@ function stateWithFirstPrimary(
   // The policy under which existing archives were written is unknown.
   const hasArchives = begun.kind === 'adopted' || isSuccessor(view.spec);
   const retention = hasArchives ? KEEP_EVERYTHING : getDeclaredRetention(view.spec, view.state);
-  return withInheritedPasswords({ ...next, retention }, view.spec);
+  return withInheritedPasswords(withCopyHold({ ...next, retention }, view.spec), view.spec);
 }
 
 const findUnusableVolume = (view: ClusterView): ServerView | null =>

@@ -70,7 +70,7 @@ function findLogicalDifference({ spec, state, primary }: ClusterView): LogicalDi
   const report = primary?.report ?? null;
   if (report === null || report.postgres.state !== 'primary') return null;
   const { publications = [], subscriptions = [], roles = [] } = spec;
-  const isWanted = publications.length + subscriptions.length > 0;
+  const isWanted = publications.length + (state.isHeldCopy === true ? 0 : subscriptions.length) > 0;
   const isKnown = (report.protocol ?? 1) >= PROTOCOL_0_2_0;
   const name = primary?.name ?? '';
   if (!isKnown && (isWanted || roles.some(({ replication }) => replication === true))) {

@@ -3,6 +3,7 @@ import { selectLaterRotations } from '../postgres/logins';
 import { type LoginRotations } from '../postgres/types';
 import { isRecoverySourceMissing } from '../recovery/identity';
 import { recordInheritedLogins } from '../recovery/passwords';
+import { replacesOriginal } from '../restore/held-copy';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 
 export const disasterRecoveryRules: readonly Rule[] = [
@@ -21,6 +22,19 @@ export const disasterRecoveryRules: readonly Rule[] = [
       `could not recover ${cluster}: all data volumes are empty. Place the servers on the nodes that hold the data, or restore the off-site copy with the cluster file from: pgswarm recovery-file extract FILE --to DIR --from-off-site`,
     condition: { type: 'Ready', reason: 'RecoveryDataMissing' },
     blocks: true,
+  }),
+  rule<true>({
+    id: 'copy-replaces-original',
+    section: 'bootstrap',
+    about:
+      'Resumes the subscriptions and scheduled jobs of a restored cluster that replaces its source.',
+    when: ({ spec, state }) => (state.isHeldCopy === true && replacesOriginal(spec) ? true : null),
+    because: () => 'the cluster file declares that this copy replaces the original',
+    steps: (_, { state: { isHeldCopy: _held, ...state } }) =>
+      buildStateUpdateSteps(state, {
+        summary: 'resume the declared subscriptions and the scheduled jobs',
+        message: 'resuming the declared subscriptions and the scheduled jobs',
+      }),
   }),
   rule<LoginRotations>({
     id: 'passwords-inherit',

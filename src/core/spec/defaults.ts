@@ -426,7 +426,11 @@ function valueOf(parsed: ParsedQuantity): number {
 const bootstrapOf = (bootstrap: {
   readonly restore?: RestoreSource;
   readonly import?: ImportSource;
+  readonly replacesOriginal?: boolean;
 }): NonNullable<Spec['bootstrap']> => ({
+  ...(bootstrap.replacesOriginal === undefined
+    ? {}
+    : { replacesOriginal: bootstrap.replacesOriginal }),
   ...(bootstrap.restore === undefined
     ? {}
     : { restore: buildBootstrapRestoreConfig(bootstrap.restore) }),

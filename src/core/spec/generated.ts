@@ -413,9 +413,13 @@ export interface PostgresCluster {
       secret?: string;
     };
     /**
-     * Source of the cluster's initial data. Specify either `restore` or `import`. If omitted, the cluster starts with an empty database. This field applies only while the data volumes are empty and is ignored afterward.
+     * Source of the cluster's initial data. Specify either `restore` or `import`. If omitted, the cluster starts with an empty database. The source is used only while the data volumes are empty and is ignored afterward.
      */
     bootstrap?: {
+      /**
+       * Whether a restored cluster replaces its source, which must be permanently gone. Until then, its declared subscriptions and the jobs of pg_cron and TimescaleDB do not run. You can set this field later, with or without `restore`. The default is `false`, unless `restore.lostAt` is set.
+       */
+      replacesOriginal?: boolean;
       restore?: RestoreSource;
       import?: ImportSource;
     };

@@ -19,7 +19,11 @@ export interface Spec {
   /** The servers, sorted by name. There is always at least one. */
   readonly servers: readonly ServerSpec[];
   /** The source of the initial data. If absent, the cluster starts empty. */
-  readonly bootstrap?: { readonly restore?: BootstrapRestoreConfig; readonly import?: ImportSpec };
+  readonly bootstrap?: {
+    readonly restore?: BootstrapRestoreConfig;
+    readonly import?: ImportSpec;
+    readonly replacesOriginal?: boolean;
+  };
   readonly switchover: {
     /** The maximum replication lag, in bytes, that a switchover target may have. */
     readonly lagBytesMax: number;

@@ -6,16 +6,7 @@ import { join } from 'node:path';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { type LocalConnection } from '../../adapters/postgres/local-connection';
 import { queryRows } from '../../adapters/postgres/statement-runner';
-import {
-  buildDesiredSubscription,
-  querySubscriptions,
-  type SubscriberIdentity,
-} from '../../adapters/postgres/subscriptions';
-import {
-  selectInheritedSubscriptions,
-  type InheritedSubscription,
-} from '../../core/restore/inherited-subscriptions';
-import { type SubscriptionSpec } from '../../core/spec/spec';
+import { type InheritedSubscription } from '../../core/restore/inherited-subscriptions';
 
 const INHERITED_SUBSCRIPTIONS_FILE = 'pgswarm-subscriptions.json';
 
@@ -23,25 +14,19 @@ const INHERITED_SUBSCRIPTIONS_FILE = 'pgswarm-subscriptions.json';
  * Makes the same change as `ALTER SUBSCRIPTION … DISABLE`. That command would have to run in each
  * subscription's database, which may not allow connections.
  */
-const DISABLE = 'update pg_subscription set subenabled = false where oid = any($1::oid[])';
+const DISABLE = `
+update pg_subscription s set subenabled = false from pg_subscription old_row where old_row.oid = s.oid
+returning s.oid, old_row.subenabled as "wasEnabled", s.xmin::text as "rowVersion"`;
 
 /**
  * Must be called on the promoted temporary server, which has no logical replication workers. The
- * data directory is used only after this has succeeded, so no server ever starts the subscriptions.
+ * data directory is used only after this has succeeded, so no server starts them unasked.
  */
 export async function disableInheritedSubscriptions(
   connection: LocalConnection,
   directory: string,
-  subscriber: SubscriberIdentity,
-  declared: readonly SubscriptionSpec[],
 ): Promise<void> {
-  const subscriptions = selectInheritedSubscriptions(
-    await querySubscriptions(connection),
-    declared.map((spec) => buildDesiredSubscription(subscriber, spec)),
-  );
-  if (subscriptions.length > 0) {
-    await queryRows(connection, DISABLE, [subscriptions.map(({ oid }) => oid)]);
-  }
+  const subscriptions = await queryRows<InheritedSubscription>(connection, DISABLE);
   // Always write the file, because the source's own file may have been restored.
   const text = JSON.stringify({ subscriptions });
   await writeFileDurably(join(directory, INHERITED_SUBSCRIPTIONS_FILE), text);

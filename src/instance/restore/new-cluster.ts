@@ -23,7 +23,6 @@ import {
   SYNC_REPLICATION_CONFIG_FILE,
   UPSTREAM_CONFIG_FILE,
 } from '../../core/postgres/settings';
-import { type SubscriptionSpec } from '../../core/spec/spec';
 import { BACKUP_MANIFEST_FILE } from '../backup/catalogue';
 import { unpackBackupChain } from '../backup/unpack';
 import { type ActionContext } from '../action-context';
@@ -48,9 +47,6 @@ interface NewClusterOptions extends NewDataDirectoryOptions {
   readonly spoolDirectory: string;
   /** PostgreSQL parameters that are required to read the data. */
   readonly parameters: Readonly<Record<string, string>>;
-  /** The new cluster's name, and the subscriptions that it declares. */
-  readonly cluster: string;
-  readonly subscriptions: readonly SubscriptionSpec[];
   readonly log: Log;
 }
 
@@ -78,14 +74,12 @@ export function createRestoreInitializer(
   { environment, state, log }: Pick<ActionContext, 'environment' | 'state' | 'log'>,
   order: BootstrapRestoreConfig,
 ): (options: NewDataDirectoryOptions) => Promise<void> {
-  const { parameters = {}, logical } = state.values.assignment?.settings ?? {};
+  const { parameters = {} } = state.values.assignment?.settings ?? {};
   return async (options) => {
     const common = {
       ...options,
       spoolDirectory: join(spoolDirectoryPath(environment.dataVolume), 'restore'),
       parameters: selectScratchParameters({ parameters }),
-      cluster: environment.cluster,
-      subscriptions: logical?.subscriptions ?? [],
       log,
     };
     const directory = join(environment.archiveVolume, 'fetched');
@@ -198,12 +192,8 @@ async function recover(plan: RestorePlan, attempt: Attempt): Promise<RecoveryRes
   }
 }
 
-async function keep(server: ScratchServer, options: NewClusterOptions): Promise<void> {
-  const { directory, binDirectory, cluster, machine, subscriptions } = options;
-  const { systemIdentifier } = await readControlFields(directory, binDirectory);
-  const { passfile, majorVersion } = machine;
-  const subscriber = { cluster, systemIdentifier, passfile, majorVersion };
-  await disableInheritedSubscriptions(server.connection, directory, subscriber, subscriptions);
+async function keep(server: ScratchServer, { directory }: NewClusterOptions): Promise<void> {
+  await disableInheritedSubscriptions(server.connection, directory);
   await server.keep();
 }
 
