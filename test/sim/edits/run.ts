@@ -11,8 +11,9 @@ import { observeDecisions } from '../probe';
 import { checkersOf, install, type Outcome, type Violation } from '../run';
 import { World, type Tracer } from '../world/world';
 import { countNecessarySwitchovers, findDifference, isFailoverOwed } from './expectations';
-import { generateFile, LARGE, SMALL } from './files';
+import { generateFile, LARGE, SMALL, type ClusterFile } from './files';
 import { EditObserver, listPlannedWork, SWITCHOVER } from './observer';
+import { createUnreplicatedData, hasUnreplicatedData, UnreplicatedData } from './unreplicated';
 
 /** Longer than any pause that an edit may cause, so that a commit that waits for a clone shows. */
 const CLONE_MS = 15_000;
@@ -32,8 +33,13 @@ export async function runEditSeed(seed: number, trace: Tracer | null): Promise<O
   const random = new Random(seed).fork('edits');
   const bounds = isLargeSeed(seed) ? LARGE : SMALL;
   const first = generateFile(random, null, bounds);
-  const between = random.chance(0.25) ? generateFile(random, first, bounds) : null;
-  const second = generateFile(random, between ?? first, bounds);
+  const keepsPrimary = hasUnreplicatedData(seed) && random.chance(0.85);
+  const edit = (before: ClusterFile): ClusterFile => {
+    const file = generateFile(random, before, bounds);
+    return keepsPrimary && file.primary !== before.primary ? edit(before) : file;
+  };
+  const between = random.chance(0.25) ? edit(first) : null;
+  const second = edit(between ?? first);
   const world = new World({
     seed,
     spec: first.spec,
@@ -46,11 +52,17 @@ export async function runEditSeed(seed: number, trace: Tracer | null): Promise<O
     violation ??= { seed, atMs: Math.round(world.scheduler.nowMs), invariant, what };
     world.scheduler.stop();
   };
-  const observer = watch(world, fail);
+  const unreplicated = new UnreplicatedData(world);
+  const observer = watch(world, unreplicated, fail);
   await converge(world, observer, fail);
+  if (hasUnreplicatedData(seed) && !world.scheduler.isStopped) {
+    createUnreplicatedData(world, random);
+    await converge(world, observer, fail);
+  }
   world.cloneMs = CLONE_MS;
   const specs = [first, between, second].flatMap((file) => file?.spec ?? []);
   observer.begin(specs);
+  unreplicated.isLossExpected = specs.some(({ primary }) => primary !== first.primary);
   if (between !== null) {
     world.changeSpec(() => between.spec);
     await world.scheduler.runFor(random.between(0, 2.5 * CLONE_MS));
@@ -59,6 +71,7 @@ export async function runEditSeed(seed: number, trace: Tracer | null): Promise<O
   if (between === null && !losesNode) await applyAsPlanned(world, observer, second.spec, fail);
   else {
     world.changeSpec(() => second.spec);
+    unreplicated.isLossExpected ||= losesNode;
     if (losesNode) await loseNode(world, random, specs, fail);
     await converge(world, observer, fail);
   }
@@ -70,9 +83,9 @@ export async function runEditSeed(seed: number, trace: Tracer | null): Promise<O
   return { violation, events, simulatedMs, faults };
 }
 
-function watch(world: World, fail: Fail): EditObserver {
+function watch(world: World, unreplicated: UnreplicatedData, fail: Fail): EditObserver {
   const observer = new EditObserver(world);
-  const checkers = [...checkersOf(world, false), observer];
+  const checkers = [...checkersOf(world, false), observer, unreplicated];
   observeDecisions((node, situation, decision) =>
     world.happen({ kind: 'decided', node, situation, decision }),
   );
@@ -119,7 +132,9 @@ async function applyAsPlanned(
     fail('E6', `${switchovers} switchovers`);
   }
   const { longestPauseMs } = observer;
-  if (longestPauseMs > MAX_PAUSE_MS[plan.writeGap === null ? 'unplanned' : 'planned']) {
+  const maxPauseMs =
+    plan.writeGap === null ? MAX_PAUSE_MS.unplanned : MAX_PAUSE_MS.planned + world.containerStartMs;
+  if (longestPauseMs > maxPauseMs) {
     const planText = plan.writeGap ?? 'none';
     fail('E5', `commits paused for ${Math.round(longestPauseMs)} ms; planned: ${planText}`);
   }

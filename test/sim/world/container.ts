@@ -227,6 +227,7 @@ export class Container {
           report: () =>
             model.logicalSlots.length === 0 ? {} : { logicalSlots: model.logicalSlots },
         },
+        databaseContents(world, state),
       ],
       perform: (action, signal) => perform(performer, action, signal),
     };
@@ -260,6 +261,18 @@ export class Container {
     );
   }
 }
+
+/** Stands in for the periodic inspection of the databases. */
+const databaseContents = (world: PostgresWorld, state: LocalState): InstanceComponent => ({
+  report: () => ({}),
+  follow: () => {
+    const names = world.hasUnloggedTable?.() === true ? ['app: public.sessions'] : [];
+    if (state.values.contents?.unlogged.count === names.length) return;
+    state.set({
+      contents: { collations: [], slots: [], unlogged: { count: names.length, names } },
+    });
+  },
+});
 
 /** Reports this server's view of the data in another server's directory. */
 const sharedData = (

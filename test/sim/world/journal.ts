@@ -52,6 +52,8 @@ export type WorldEvent =
       readonly decision: Decision;
     }
   | { readonly kind: 'cloned' | 'restarted' | 'updated'; readonly server: string }
+  /** A server discarded the rows of its unlogged table. */
+  | { readonly kind: 'emptied'; readonly server: string }
   | { readonly kind: 'frozen' | 'thawed'; readonly server: string };
 
 export type Listener = (happening: WorldEvent, atMs: number) => void;

@@ -431,6 +431,7 @@ async function copyOf(performer: Performer, from: Upstream, signal: AbortSignal)
     upstream: from,
     sync: null,
     slots: new Set(),
+    hasUnloggedRows: false,
   };
 }
 

@@ -36,6 +36,7 @@ export interface Data {
   /** The parameters in the configuration file. */
   parameters?: Readonly<Record<string, string>>;
   readonly slots: Set<string>;
+  hasUnloggedRows?: boolean;
   /** The minimum recovery point of a rewound copy; null for other copies. */
   consistentFrom: Position | null;
   /**
@@ -69,6 +70,7 @@ export interface PostgresWorld {
   readonly random: Random;
   /** The additional time that each clone takes. */
   readonly cloneMs?: () => number;
+  readonly hasUnloggedTable?: () => boolean;
   /** Finds a server by its network name. */
   readonly find: (server: string) => Postgres | null;
   readonly isHostUp: (host: string) => boolean;
@@ -267,6 +269,11 @@ export class Postgres {
     };
     this.#note(() => `starts as ${role}`);
     const crashed = data.clusterState === 'in production';
+    // Any recovery resets unlogged relations (`ResetUnloggedRelations` in xlog.c).
+    if (data.hasUnloggedRows === true && (crashed || role === 'standby')) {
+      data.hasUnloggedRows = false;
+      this.#world.happen({ kind: 'emptied', server: this.server });
+    }
     const readyMs = random.between(READY_STANDBY_MS.min, READY_STANDBY_MS.max);
     if (this.temper.isDiskFull) {
       process.after(readyMs, () => this.#exit('No space left on device'));
@@ -479,6 +486,7 @@ export class Postgres {
   #write(run: Run, data: Data): void {
     this.#announceLatePromotion();
     data.end = after(data.end);
+    if (this.#world.hasUnloggedTable?.() === true) data.hasUnloggedRows = true;
     run.waiting.push(data.end);
     if (this.commitsLocally) {
       const commit = { server: this.server, at: data.end, isSynchronous: false };

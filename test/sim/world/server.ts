@@ -188,7 +188,9 @@ export class SimServer {
     this.#reportExit(taskId, end, TASK_REPORT_MS);
     // An administrator activates a paused node on which a container has failed.
     if (end.error !== null && this.node.isPaused) this.node.fill();
-    if (this.node.isPowered) this.startLater(RESTART_MS);
+    const extraMs = this.#world.containerStartMs;
+    if (this.node.isPowered)
+      {this.startLater({ min: RESTART_MS.min + extraMs, max: RESTART_MS.max + extraMs });}
   }
 
   /** Reports a container exit as soon as the node can reach the managers. */

@@ -49,6 +49,9 @@ export class World {
   readonly operatorAddresses: readonly string[];
   /** The additional time that each clone takes. */
   cloneMs = 0;
+  /** The additional time that Swarm takes to start the next container. */
+  containerStartMs = 0;
+  hasUnloggedTable = false;
   /** When a server was last cloned, restarted, updated or made writable. */
   lastChangeAtMs = 0;
   readonly #trace: Tracer | null;
@@ -240,6 +243,7 @@ export class World {
       network: this.network,
       random: this.random.fork(`postgres ${server}`),
       cloneMs: () => this.cloneMs,
+      hasUnloggedTable: () => this.hasUnloggedTable,
       find: (name) => this.postgresOf(name),
       isHostUp: (host) => this.node(host).isPowered,
       isRecordedPrimary: () => this.state?.primary === server,
