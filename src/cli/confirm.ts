@@ -1,24 +1,57 @@
 /** Confirmation prompt for irreversible actions. */
+import { buildSwitchoverWarnings } from '../core/replication/subscribers';
+import { type ClusterView } from '../core/situation';
 import { createCommandError } from './exit';
 import { type CliPorts } from './ports';
+import { wrapText } from './text/output';
+
+interface Confirmation {
+  readonly warning: string;
+  readonly expectedInput: string;
+}
 
 /**
  * Prompts the user to type `expectedInput`, and throws if the input does not match. If there is no
  * terminal, the user must pass `--yes` instead.
  */
 export async function requireConfirmation(
-  { output }: CliPorts,
-  { warning, expectedInput }: { readonly warning: string; readonly expectedInput: string },
+  ports: CliPorts,
+  confirmation: Confirmation,
 ): Promise<void> {
-  output.note(warning);
-  const answer = await output.prompt(`Type ${expectedInput} to continue: `);
-  if (answer === null) {
+  if (!(await ask(ports, confirmation))) {
     throw createCommandError(
       'NotConfirmed',
       'Cannot ask for confirmation without a terminal. Use --yes to confirm.',
     );
   }
-  if (answer.trim() !== expectedInput) {
+}
+
+/**
+ * Says what a switchover to `target` would lose, and asks for confirmation at a terminal. A script has
+ * requested the switchover explicitly, and continues after the warning.
+ */
+export async function confirmSwitchover(
+  ports: CliPorts,
+  view: ClusterView,
+  { target, yes }: { readonly target: string; readonly yes?: boolean | undefined },
+): Promise<void> {
+  const warning = buildSwitchoverWarnings(view, target)
+    .map((each) => wrapText(each, 0))
+    .join('\n');
+  if (warning === '') return;
+  if (yes === true) ports.output.note(warning);
+  else await ask(ports, { warning, expectedInput: target });
+}
+
+/** Returns false if there is no terminal. */
+async function ask(
+  { output }: CliPorts,
+  { warning, expectedInput }: Confirmation,
+): Promise<boolean> {
+  output.note(warning);
+  const answer = await output.prompt(`Type ${expectedInput} to continue: `);
+  if (answer !== null && answer.trim() !== expectedInput) {
     throw createCommandError('NotConfirmed', 'Cancelled. No changes were made.');
   }
+  return answer !== null;
 }

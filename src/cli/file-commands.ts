@@ -65,6 +65,7 @@ export function createClusterFileCommands(
         'apply only if the cluster is at this generation; 0 means that it must not exist yet',
         parseCountOption,
       )
+      .option('--yes', 'do not ask for confirmation')
       .option('-w, --watch', 'reapply the file whenever it changes, until interrupted')
       .action(async (files: string[], options: ApplyOptions, command: Command) => {
         const all = { ...options, file: requireFiles(files, options, command) };

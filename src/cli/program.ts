@@ -302,6 +302,7 @@ function maintenanceCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Com
       .argument('[SERVER]', 'restart only this server')
       .option('--switchover', 'restart the primary as a standby, and wait as a rolling update does')
       .option('--cancel', 'cancel the requested restart')
+      .option('--yes', 'do not ask for confirmation')
       .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 600)
       .action(async (cluster: string, server: string | undefined, options: RestartOptions) => {
         setExitCode(await lazyCommands.restart().run(ports, cluster, server, options));

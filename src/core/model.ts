@@ -33,6 +33,8 @@ const NEW_SYSTEM_IDENTIFIER = '7000000000000000001';
 /** The initial LSN of every modelled cluster. The model never writes WAL. */
 const FIRST_LSN: Lsn = '0/3000000';
 
+const EMPTY_CONTENTS = { collations: [], unlogged: { count: 0, names: [] }, slots: [] };
+
 /** Returns the cluster snapshot that results from applying `step`. */
 export function simulateStep(situation: ClusterSnapshot, step: ReconcileStep): ClusterSnapshot {
   if (step.kind === 'record') {
@@ -176,11 +178,14 @@ const runningTask = (service: string): ObservedTask => ({
  */
 function initialReport({ record, state, observation }: ClusterSnapshot, server: string): Report {
   const before = observation.reports[server]?.report;
-  const { settings, endpoints } = observation.reports[state?.primary ?? '']?.report ?? {};
+  const primary = observation.reports[state?.primary ?? '']?.report;
+  const { settings, endpoints } = primary ?? {};
+  const contents = state?.primary == null ? EMPTY_CONTENTS : primary?.contents;
   // A standby cannot start with lower limits than the primary has.
   const heldBack = settings?.heldBack ?? [];
   return {
     ...(endpoints === undefined ? {} : { endpoints }),
+    ...(contents === undefined ? {} : { contents }),
     ...(heldBack.length === 0 ? {} : { settings: { heldBack, refused: null } }),
     cluster: record.spec.cluster,
     server,

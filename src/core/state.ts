@@ -408,7 +408,7 @@ export interface Rollout {
    * - `first`: in place before the standbys, because settings such as `max_connections` must not be
    *   lower on a standby than on the primary.
    * - `relieved`: as a standby, after a switchover.
-   * - `last`: in place after the standbys, because none of them can take over.
+   * - `last`: in place after the standbys, because none of them can take over without a loss.
    */
   readonly primary: 'first' | 'relieved' | 'last';
   /** Set if a user started it with `pgswarm restart --switchover`. */
@@ -483,6 +483,8 @@ export interface RoleChange {
   readonly reason: string;
   /** Why the role change was started. Absent if the cause does not affect any decision. */
   readonly cause?: RoleChangeCause;
+  /** Set for a switchover that no user requested and no fault forced. It must lose nothing. */
+  readonly isRoutine?: true;
   /**
    * In a failover, the reason why the old primary can no longer write, or null if it may still be
    * writing. The standbys are asked for their LSNs once the old primary is known to have stopped
@@ -560,6 +562,8 @@ export interface LastRoleChange {
   readonly areCommitsWaiting?: true;
   /** The old primary's final LSN; set only if it shut down cleanly during a switchover. */
   readonly endsAt?: Lsn;
+  /** Set after a routine switchover away from the declared primary. The switch back is routine too. */
+  readonly isRoutine?: true;
   /** Copied from `RoleChange.isUnguarded`. */
   readonly isUnguarded?: true;
   /** The amount of WAL lost. This is only a lower bound while `loss` is `unknown`. */

@@ -7,10 +7,11 @@ import {
   describeUnreplicatedObjects,
   buildCollationRepairSql,
 } from '../../src/core/postgres/contents';
+import { slotName } from '../../src/core/names';
 import { type DatabaseWarningsReport } from '../../src/core/postgres/types';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { Pair } from './support/pair';
-import { settingsWith } from './support/assignments';
+import { primaryWith, settingsWith } from './support/assignments';
 import { POSTGRES_VERSION } from './support/postgres-version';
 
 describe('database inspection', function () {
@@ -99,6 +100,22 @@ describe('database inspection', function () {
       'ALTER DATABASE sorted REFRESH COLLATION VERSION;',
     );
     await primary.sql('drop database sorted');
+  });
+
+  it('reports a new unlogged table with the checkpoint of a switchover', async () => {
+    const { primary, primaryName, standbyName, leader } = there();
+    await contentsOf(primaryName, ({ unlogged }) => unlogged.count === 0);
+    await primary.sql('create unlogged table recent (id int)');
+    const slots = [slotName(standbyName)];
+    leader.assign(primaryName, primaryWith({ slots, checkpointFor: '1.1', isAboutToStop: true }));
+    const { report } = await leader.until(
+      primaryName,
+      (each) => each.checkpointedFor === '1.1',
+      60_000,
+    );
+    expect(report.contents?.unlogged.names).to.deep.equal(['postgres: public.recent']);
+    leader.assign(primaryName, primaryWith({ slots }));
+    await primary.sql('drop table recent');
   });
 
   it('lists the unlogged tables and logical slots that a new primary would lack', async () => {

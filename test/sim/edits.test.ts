@@ -3,6 +3,7 @@ import { expect } from 'chai';
 import * as membersModule from '../../src/core/membership/members';
 import * as removalModule from '../../src/core/membership/removal';
 import * as configurationModule from '../../src/core/rules/configuration';
+import * as unreplicatedModule from '../../src/core/restarts/unreplicated';
 import { type ClusterView, type ServerView } from '../../src/core/situation';
 import { type Spec } from '../../src/core/spec/spec';
 import { runEditSeed } from './edits/run';
@@ -11,8 +12,8 @@ import { replaced } from './mutants';
 const SEEDS = 20;
 /** Seeds beyond those that have found a fault in the operator. */
 const REGRESSIONS = [
-  216, 283, 346, 353, 360, 545, 546, 632, 1108, 1353, 1438, 1568, 2385, 2506, 2511, 2708, 3107,
-  3199, 3304, 3540, 4588, 560067, 624580, 628886, 660174, 1000070, 7700104,
+  216, 283, 346, 353, 360, 545, 546, 632, 900, 906, 910, 913, 919, 1108, 1353, 1438, 1568, 2385,
+  2506, 2511, 2708, 3107, 3199, 3304, 3540, 4588, 560067, 624580, 628886, 660174, 1000070, 7700104,
 ];
 
 const MUTANTS = [
@@ -38,20 +39,30 @@ const MUTANTS = [
     seed: 539,
     install: () => replaced(configurationModule, { isUpdateExpected: () => false }),
   },
+  {
+    name: 'an update always switches over',
+    invariant: 'E7',
+    seed: 906,
+    install: () =>
+      replaced(unreplicatedModule, {
+        describeSwitchoverLoss: () => null,
+        findInPlaceReason: () => null,
+      }),
+  },
 ] as const;
 
 describe('simulated edits', function () {
   // These tests can be very slow when other processes compete for the CPU.
   this.timeout(1_800_000);
 
-  it(`satisfy E1 to E6 with ${SEEDS} seeds`, async () => {
+  it(`satisfy E1 to E7 with ${SEEDS} seeds`, async () => {
     for (let seed = 1; seed <= SEEDS; seed += 1) {
       expect((await runEditSeed(seed, null)).violation).to.equal(null);
     }
   });
 
   for (const seed of REGRESSIONS) {
-    it(`satisfy E1 to E6 with seed ${seed}`, async () => {
+    it(`satisfy E1 to E7 with seed ${seed}`, async () => {
       expect((await runEditSeed(seed, null)).violation).to.equal(null);
     });
   }

@@ -161,6 +161,16 @@ export function withReport(
   return { ...situation, observation: { ...observation, reports } };
 }
 
+/** Removes the result of the database inspection from a server's report. */
+export function withoutContents(situation: ClusterSnapshot, server: string): ClusterSnapshot {
+  const { observation } = situation;
+  const seen = observation.reports[server];
+  if (seen === undefined) return situation;
+  const { contents: _, ...report } = seen.report;
+  const reports = { ...observation.reports, [server]: { ...seen, report } };
+  return { ...situation, observation: { ...observation, reports } };
+}
+
 export function withSwarm(
   situation: ClusterSnapshot,
   changes: Partial<NonNullable<ClusterSnapshot['observation']['swarm']>>,

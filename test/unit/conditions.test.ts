@@ -33,6 +33,7 @@ import {
   spec,
   stoppedReport,
   switchover,
+  withoutContents,
   withReport,
   withSpec,
   withState,
@@ -284,7 +285,8 @@ describe('conditions', () => {
   });
 
   it('report NotReported for servers of earlier releases without degrading the cluster', () => {
-    const now = status(running({ tls: HEALTHY.record.spec.tls! }));
+    const modelled = running({ tls: HEALTHY.record.spec.tls! });
+    const now = status(withoutContents(withoutContents(modelled, 'pg1'), 'pg2'));
     expect(now.phase).to.equal('Ready');
     for (const type of [
       'WorkersHealthy',

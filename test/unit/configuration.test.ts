@@ -384,6 +384,14 @@ describe('configuration', () => {
     });
   });
 
+  it("keeps a standby's container while the primary's is being replaced", () => {
+    const leaving = withReport(imaged(pair), 'pg1', { isLeaving: true });
+    const view = buildClusterView(leaving, leaving.state!);
+    expect(findReplacementBlocker(view.servers[1]!, view)).to.equal(
+      'the container for pg1 is being replaced',
+    );
+  });
+
   it('replaces only one container at a time', () => {
     const changed = imaged(three);
     const [step] = decide(changed).steps;

@@ -33,6 +33,7 @@ import {
   round,
   running,
   spec as defaultSpec,
+  settle,
   withReport,
   withSpec,
   withState,
@@ -249,7 +250,7 @@ describe("an import's rules", () => {
     ]);
   });
 
-  it('do not switch over to detach a primary that may have unlogged tables', () => {
+  it('detach a primary that has unlogged tables in place', () => {
     const { services } = buildClusterView(following, following.state!).desired!;
     const attached = withSwarm(withTask(following, { phase: 'done' }), {
       services: following.observation.swarm!.services.map((each) => ({
@@ -257,19 +258,12 @@ describe("an import's rules", () => {
         spec: services.find(({ spec }) => spec.Name === each.name)?.spec ?? each.spec,
       })),
     });
-    const drifted = (situation: ClusterSnapshot): string =>
-      findServiceDrifts(buildClusterView(situation, situation.state!))
-        .map(({ server }) => server.name)
-        .join();
-    const withUnlogged = (count: number): ClusterSnapshot =>
-      withReport(attached, 'pg1', {
-        contents: { collations: [], slots: [], unlogged: { count, names: [] } },
-      });
-    expect([attached, withUnlogged(1), withUnlogged(0)].map(drifted)).to.deep.equal([
-      'pg2',
-      'pg2',
-      'pg2,pg1',
-    ]);
+    const unlogged = withReport(attached, 'pg1', {
+      contents: { collations: [], slots: [], unlogged: { count: 1, names: [] } },
+    });
+    const { situation } = settle(unlogged);
+    expect(findServiceDrifts(buildClusterView(situation, situation.state!))).to.deep.equal([]);
+    expect(situation.state?.term).to.equal(attached.state?.term);
   });
 
   it('do not promote a standby that lacks the cutover, however small its lag', () => {

@@ -30,6 +30,9 @@ select slot_name as name, active,
    and coalesce(to_jsonb(slot) ->> 'synced', 'false') = 'false'
  order by slot_name`;
 
+const UNLOGGED_TABLES = `
+select oid::regclass::text as name from pg_class where relkind = 'r' and relpersistence = 'u'`;
+
 /**
  * Finds libraries, unlogged tables, and collations whose version has changed. Only collations used by an index
  * are checked, because a version change does not matter for the others and checking all of them is
@@ -52,8 +55,7 @@ with used as materialized (
 ), indexes as (
   select distinct indexrelid::regclass::text as name
     from used where collid in (select oid from differing)
-), tables as (
-  select oid::regclass::text as name from pg_class where relkind = 'r' and relpersistence = 'u'
+), tables as (${UNLOGGED_TABLES}
 ), libraries as materialized (
   select distinct substring(probin from '^(?:\\$libdir/)?([^/]+?)(?:\\.so)?$') as name
     from pg_proc where oid >= 16384 and probin is not null
@@ -131,6 +133,18 @@ export async function inspectDatabases(
     unlogged: collectUnloggedTables(rows),
     slots: await query<LogicalSlot>(address, LOGICAL_SLOTS, []),
   };
+}
+
+/** Much faster than a full inspection. */
+export async function listUnloggedTables(
+  address: LocalPostgresAddress,
+  onDatabase?: () => void,
+): Promise<TruncatedNameList> {
+  const rows = await queryEachDatabase<{ name: string }>(address, UNLOGGED_TABLES, [], onDatabase);
+  const names = rows
+    .slice(0, MAX_LISTED_NAMES)
+    .map(({ database, row }) => `${database}: ${row.name}`);
+  return { count: rows.length, names };
 }
 
 function collectUnloggedTables(rows: readonly DatabaseRow<Row>[]): TruncatedNameList {

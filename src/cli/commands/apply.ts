@@ -8,6 +8,9 @@ import {
 } from '../../core/spec/expectations';
 import { withFormerDefault } from '../../core/replication/default-durability';
 import { hasErrors } from '../../core/spec/findings';
+import { isSwitchoverDeclared } from '../../core/membership/succession';
+import { type ServerSpec } from '../../core/spec/spec';
+import { confirmSwitchover } from '../confirm';
 import { validateClusterFile, printFindings } from '../documents';
 import { retryDuringElection } from '../election';
 import { EXIT_SUCCESS, EXIT_FAILURE, createCommandError, type ExitCode } from '../exit';
@@ -42,6 +45,7 @@ export interface ApplyOptions {
    */
   readonly ifGeneration?: number;
   readonly watch?: boolean;
+  readonly yes?: boolean;
 }
 
 /** The default timeout for `--wait`. It does not apply while data is being copied. */
@@ -139,6 +143,7 @@ async function apply(
   assertExpectedGeneration({ spec: proposal.record.spec, ...expected }, proposal.before ?? 0);
   await retryDuringElection(ports, () => assertProposalApplicable(ports, proposal));
   const estimates = await retryDuringElection(ports, () => estimate(ports, proposal));
+  await confirmNewPrimary(ports, proposal, options.yes === true || options.dryRun === true);
   if (options.dryRun === true) {
     await printResult(ports, proposal, estimates, {
       outcome: proposal.outcome,
@@ -158,6 +163,19 @@ async function apply(
     hasNewSettings,
     isNew: acceptance.outcome === 'created',
   };
+}
+
+/** An edit changes the primary if it declares a different one, or removes the server that has the role. */
+async function confirmNewPrimary(
+  ports: CliPorts,
+  { present, record }: SpecProposal,
+  yes: boolean,
+): Promise<void> {
+  const { primary, servers } = record.spec;
+  const isKept = ({ name }: ServerSpec): boolean => servers.some((each) => each.name === name);
+  if (present === null || (present.primary === primary && present.servers.every(isKept))) return;
+  const { view } = await retryDuringElection(ports, () => loadClusterWithSpec(ports, record));
+  if (isSwitchoverDeclared(view)) await confirmSwitchover(ports, view, { target: primary, yes });
 }
 
 /** If `--wait` was specified, waits until the cluster is ready. */

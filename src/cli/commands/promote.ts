@@ -6,7 +6,6 @@
  */
 import { OperatingError } from '../../core/errors';
 import { formatDuration } from '../../core/spec/quantities';
-import { buildSwitchoverWarnings } from '../../core/replication/subscribers';
 import { findSwitchoverBlocker } from '../../core/failover/switchover-blocker';
 import { describeForcedPromotion } from '../../core/failover/forced-promotion';
 import { describeUnusableData } from '../../core/failover/unusable-data';
@@ -15,7 +14,7 @@ import { type ServerView, type ClusterView } from '../../core/situation';
 import { type ClusterState, type PromotionRequest } from '../../core/state';
 import { setPromotionRequest } from '../../core/transitions/maintenance';
 import { type LoadedCluster } from '../cluster';
-import { requireConfirmation } from '../confirm';
+import { confirmSwitchover, requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { describeExpectedDataLoss } from '../text/expected-loss';
 import { loadClusterWithReports } from '../operator/leader';
@@ -64,7 +63,10 @@ export async function run(
   if (warning !== null && options.yes !== true) {
     await requireConfirmation(ports, { warning, expectedInput: server });
   } else if (warning !== null) ports.output.note(warning);
-  for (const build of [buildSwitchoverWarnings, buildArchiveWarnings, buildBackupWarnings]) {
+  // A primary that has failed has nothing left to keep.
+  const yes = options.yes === true || loaded.view.primary?.asPrimary == null;
+  await confirmSwitchover(ports, loaded.view, { target: server, yes });
+  for (const build of [buildArchiveWarnings, buildBackupWarnings]) {
     for (const sentence of build(loaded.view, server)) ports.output.note(wrapText(sentence, 0));
   }
   const request: PromotionRequest = {

@@ -7,7 +7,9 @@ import { type ClusterState, type RollingRestart, type Rollout } from '../../core
 import { permitSwitchover, recordRestartRequest } from '../../core/transitions/maintenance';
 import { isSwitchoverDeclared } from '../../core/membership/succession';
 import { promotableStandbys } from '../../core/restarts/rollout';
+import { describeSwitchoverLoss } from '../../core/restarts/unreplicated';
 import { loadCluster, readActiveSpec, type LoadedCluster } from '../cluster';
+import { confirmSwitchover } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { assertHasPrimary, submitRequest } from '../submit-request';
@@ -25,6 +27,7 @@ export interface RestartOptions {
   readonly wait: number;
   readonly cancel?: boolean;
   readonly switchover?: boolean;
+  readonly yes?: boolean;
 }
 
 export async function run(
@@ -36,7 +39,7 @@ export async function run(
   const spec = await readActiveSpec(ports.connect().store, cluster);
   if (options.cancel === true) return await cancel(ports, cluster);
   if (server !== undefined) requireServer(spec, server);
-  if (options.switchover === true) await assertHasCandidate(ports, cluster, server);
+  if (options.switchover === true) await checkSwitchover(ports, cluster, server, options);
   const id = `${ports.now().toISOString()} ${randomUUID().slice(0, 8)}`;
   const { after } = await submitRequest(ports, cluster, {
     verb: 'restart',
@@ -74,16 +77,24 @@ const buildRollout = (
   isRequested: true,
 });
 
-async function assertHasCandidate(
+async function checkSwitchover(
   ports: CliPorts,
   cluster: string,
   server: string | undefined,
+  { yes }: RestartOptions,
 ): Promise<void> {
   const { view } = await loadCluster(ports, cluster);
   const isPrimaryIncluded = server === undefined || server === view.state.primary;
-  if (!isPrimaryIncluded || promotableStandbys(view).length > 0) return;
-  const text = `Cannot switch over, because ${cluster} has no standby that may be promoted. To restart the primary in place, omit --switchover.`;
-  throw createCommandError('NoCandidate', text);
+  if (!isPrimaryIncluded) return;
+  const standbys = promotableStandbys(view);
+  // The operator chooses the target, so the warning assumes the worst.
+  const target =
+    standbys.find((each) => describeSwitchoverLoss(view, each) !== null) ?? standbys[0];
+  if (target === undefined) {
+    const text = `Cannot switch over, because ${cluster} has no standby that may be promoted. To restart the primary in place, omit --switchover.`;
+    throw createCommandError('NoCandidate', text);
+  }
+  await confirmSwitchover(ports, view, { target: target.name, yes });
 }
 
 async function cancel(ports: CliPorts, cluster: string): Promise<ExitCode> {

@@ -9,7 +9,7 @@ import { type Report } from '../protocol';
 import { isRestoring } from '../restore/task';
 import { type ServerView, type ClusterView } from '../situation';
 import { type ClusterState, type RoleChange } from '../state';
-import { nextServerToRestart } from '../restarts/order';
+import { isInPlaceRestartDue, nextServerToRestart } from '../restarts/order';
 import { isPromotionOverdue, isUnpromoted } from './pending-promotion';
 import { LEADER_DISCOVERY_TIMEOUT_MS } from './timing';
 import { describeDiskFault, findDiskFault } from '../servers/disk-health';
@@ -23,6 +23,8 @@ import { hasAutomaticFailover } from './two-managers';
 const UNUSABLE_MAX_MS = 10_000;
 /** Shorter than a leader's first turn in an outage (see `turnDurationMs`). */
 const CUT_OFF_PATIENCE_MS = 10_000;
+/** Swarm normally replaces a container in about 10 seconds. */
+const NEW_CONTAINER_PATIENCE_MS = 120_000;
 /** A conservative crash recovery rate. Measured rates were 60 MB/s and higher. */
 const RECOVERY_BYTES_PER_MS = 50 * 1024;
 /**
@@ -141,7 +143,7 @@ function isFenceConfirmed({ primary, state }: ClusterView): boolean {
 function detectUnreachablePrimary(view: ClusterView, { report }: ServerView): string | null {
   const { spec, state, nowMs } = view;
   if (report !== null || state.contract === null || !isLeaseExpired(view)) return null;
-  if (isSilenceInconclusive(view)) return null;
+  if (isSilenceInconclusive(view) || isAwaitingNewContainer(view)) return null;
   if (nowMs - view.situation.observation.leadingSinceMs < LEADER_DISCOVERY_TIMEOUT_MS) return null;
   const endMs = Math.max(...view.situation.observation.grants.map(({ endsAtMs }) => endsAtMs));
   // Peers can extend the primary's lease without an operator leader, so expiry alone is not
@@ -158,6 +160,16 @@ function isSilenceInconclusive(view: ClusterView): boolean {
   const { isCutOff, leadingSinceMs } = view.situation.observation;
   const silentMs = view.nowMs - (view.primary?.lastSeenMs ?? leadingSinceMs);
   return isCutOff === true && !isPrimaryNodeDown(view) && silentMs < CUT_OFF_PATIENCE_MS;
+}
+
+/** The lease expires while Swarm replaces the container of a primary that is restarted in place. */
+function isAwaitingNewContainer(view: ClusterView): boolean {
+  const { primary, state, nowMs } = view;
+  if (primary === null || !isInPlaceRestartDue(state) || isPrimaryNodeDown(view)) return false;
+  const { leadingSinceMs, updates } = view.situation.observation;
+  const { name, lastReport: last, lastSeenMs } = primary;
+  const mayBeReplaced = last === null || last.isLeaving || last.bootId === updates?.[name]?.bootId;
+  return mayBeReplaced && nowMs - (lastSeenMs ?? leadingSinceMs) < NEW_CONTAINER_PATIENCE_MS;
 }
 
 export const isPrimaryNodeDown = ({ swarm, primary }: ClusterView): boolean =>

@@ -230,6 +230,13 @@ export function listSlotsPendingSync(view: ClusterView): readonly string[] {
 const slotsMissingOn = (view: ClusterView, target: ServerView): readonly LogicalSlotReport[] =>
   slotsOf(view.primary).filter((slot) => slot.usable && !hasCopy(target, slot, view));
 
+/** The names of the slots that promoting `target` would abandon. */
+export function listSlotsMissingOn(view: ClusterView, target: ServerView): readonly string[] {
+  const { protocol = 1, contents } = view.primary?.lastReport ?? {};
+  const slots = protocol < PROTOCOL_0_2_0 ? (contents?.slots ?? []) : slotsMissingOn(view, target);
+  return slots.map(({ name }) => name);
+}
+
 /** The number of failover slots that would be lost by promoting `server`. */
 export const countMissingFailoverSlots = (view: ClusterView, server: ServerView): number =>
   slotsMissingOn(view, server).filter(({ failover }) => failover).length;
@@ -272,13 +279,16 @@ export function formatMissingSlotsWarning(view: ClusterView, successor: string |
  * `successor`.
  */
 export function buildSwitchoverWarnings(view: ClusterView, successor: string): readonly string[] {
+  if (usesSharedStorage(view) && view.primary?.asPrimary != null) return [];
   const { protocol = 1, contents } = view.primary?.lastReport ?? {};
   const target = view.servers.find(({ name }) => name === successor);
   if (protocol < PROTOCOL_0_2_0 || target === undefined) {
     return describeUnreplicatedObjects(contents);
   }
   const tables =
-    contents === undefined ? [] : describeUnreplicatedObjects({ ...contents, slots: [] });
+    contents === undefined
+      ? ['The primary has not reported whether it has unlogged tables, which would be emptied.']
+      : describeUnreplicatedObjects({ ...contents, slots: [] });
   return [...tables, ...describeMissingSlots(view, target)];
 }
 

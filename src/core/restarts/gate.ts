@@ -19,14 +19,19 @@ import {
 } from '../swarm/drift';
 import { findServerStartBlocker } from '../swarm/start-obstacle';
 import { pendingRestartParameters } from './pending';
-import { hasBeenRelieved, isSwitchoverRequiredForRestart, nextServerToRestart } from './order';
+import {
+  hasBeenRelieved,
+  isInPlaceRestartDue,
+  isSwitchoverRequiredForRestart,
+  nextServerToRestart,
+} from './order';
 import {
   describeBlockedCommits,
   findRestartBlocker,
   isPauseAccepted,
   listOtherStandbys,
-  promotableStandbys,
 } from './rollout';
+import { findInPlaceReason } from './unreplicated';
 import { hasDelayedReplay } from '../replication/delayed';
 import { isFailing, isRetiring } from '../membership/removal';
 import { isChangingNode } from '../membership/placement';
@@ -162,12 +167,8 @@ function isPrimarysTurn(primary: ServerView, view: ClusterView): boolean {
   const { state } = view;
   const isLast = findServiceDrifts(view).length === 1;
   if (!isHealthyPrimary(primary, view)) return isLast || primary.report?.problem !== null;
-  const rollout = state.restart?.rollout;
-  const isInPlace =
-    rollout !== undefined &&
-    rollout.primary !== 'relieved' &&
-    promotableStandbys(view).length === 0;
-  return isLast && isInPlace && nextServerToRestart(state) === primary.name;
+  const isInPlace = state.restart?.rollout !== undefined && isInPlaceRestartDue(state);
+  return isLast && isInPlace && findInPlaceReason(view) !== null;
 }
 
 function findBusyPeer(

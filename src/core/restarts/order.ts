@@ -18,6 +18,12 @@ export function nextServerToRestart({ restart, primary }: ClusterState): string 
 export const isSwitchoverRequiredForRestart = (state: ClusterState): boolean =>
   state.restart?.rollout?.primary === 'relieved' && nextServerToRestart(state) === state.primary;
 
+/** Whether the primary is the next server to restart, and no switchover is planned for that. */
+export const isInPlaceRestartDue = (state: ClusterState): boolean =>
+  state.restart !== null &&
+  state.restart.rollout?.primary !== 'relieved' &&
+  nextServerToRestart(state) === state.primary;
+
 /** Whether this former primary has just been switched away from, so that it can be restarted. */
 export const hasBeenRelieved = ({ restart, lastChange }: ClusterState, server: string): boolean =>
   restart?.rollout?.primary === 'relieved' &&

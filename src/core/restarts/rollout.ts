@@ -51,7 +51,8 @@ export function findRestartBlocker(view: ClusterView, server: string): string | 
   if (notReplicating !== undefined) {
     return `${notReplicating.name} is not replicating from the primary`;
   }
-  const beingReplaced = others.find((each) => isContainerBeingReplaced(each, view));
+  const peers = primary === null || server === state.primary ? others : [primary, ...others];
+  const beingReplaced = peers.find((each) => isContainerBeingReplaced(each, view));
   if (beingReplaced !== undefined) {
     return `the container for ${beingReplaced.name} is being replaced`;
   }

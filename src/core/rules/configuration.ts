@@ -32,6 +32,7 @@ import {
 import { buildStateUpdateSteps, rule, type FailedCondition, type Rule } from './rule';
 import { deferredParameters, pendingRestartParameters } from '../restarts/pending';
 import { findReplacementBlocker, findUpdateBlocker } from '../restarts/gate';
+import { findInPlaceReason } from '../restarts/unreplicated';
 import { isSwitchoverDeclared } from '../membership/succession';
 import { isFailing } from '../membership/removal';
 import { isReplicatingAsConfigured } from '../servers/following';
@@ -249,10 +250,22 @@ function findOutdatedRollout(view: ClusterView): string | null {
   const isDue = nextServerToRestart(state) === primary.name && primary.report?.restartedFor !== id;
   if (!isDue || isContainerBeingReplaced(primary, view)) return null;
   // Stopping the primary's container would cause an unplanned switchover.
-  const isInPlace = rollout.primary !== 'relieved' && promotableStandbys(view).length > 0;
+  const isInPlace = rollout.primary !== 'relieved' && findInPlaceReason(view) === null;
   return isInPlace && hasServiceDrifted(primary, view)
     ? `the container for ${primary.name} must be replaced`
     : null;
+}
+
+/** A user who has requested the switchover accepts its effects. Only a running primary reports its slots. */
+function findReasonToSkipSwitchover(view: ClusterView): string | null {
+  const { state, primary } = view;
+  if (!isSwitchoverRequiredForRestart(state)) return null;
+  const isRoutine =
+    state.restart?.rollout?.isRequested !== true &&
+    primary?.asPrimary != null &&
+    state.change === null &&
+    !isSwitchoverDeclared(view);
+  return isRoutine || promotableStandbys(view).length === 0 ? findInPlaceReason(view) : null;
 }
 
 // ── messages ─────────────────────────────────────────────────────────────────────────────────
@@ -264,7 +277,7 @@ function manualRestartHint(view: ClusterView): string {
   const { primary } = view.state;
   const [successor] = promotableStandbys(view);
   const moving =
-    successor === undefined
+    successor === undefined || findInPlaceReason(view) !== null
       ? ''
       : `, or pgswarm promote ${cluster} ${successor.name} to switch over first`;
   return `the primary ${primary ?? ''} requires a manual restart (update.primary: supervised): run pgswarm restart ${cluster} ${primary ?? ''} to restart it in place${moving}`;
@@ -392,19 +405,17 @@ export const configurationRules: readonly Rule[] = [
         message: `the rolling restart will be planned again, because ${because}`,
       }),
   }),
-  rule<ServerView>({
+  rule<string>({
     id: 'restart-in-place',
     section: 'configuration',
-    about: 'Restarts the primary in place when no standby is available for a switchover.',
-    when: (view) =>
-      isSwitchoverRequiredForRestart(view.state) && promotableStandbys(view).length === 0
-        ? view.primary
-        : null,
-    because: ({ name }) => `${name} must be restarted in place because no standby can take over`,
-    steps: ({ name }, view) =>
-      buildStateUpdateSteps(fallBackToInPlaceRestart(view.state), {
-        summary: `restart PostgreSQL on ${name} in place`,
-        message: `restarting PostgreSQL on ${name} in place because no standby can take over`,
+    about:
+      'Restarts the primary in place if no standby can take over, or if a switchover could empty unlogged tables or abandon logical slots.',
+    when: findReasonToSkipSwitchover,
+    because: (why, { state }) => `${state.primary ?? ''} must be restarted in place because ${why}`,
+    steps: (why, { state }) =>
+      buildStateUpdateSteps(fallBackToInPlaceRestart(state), {
+        summary: `restart ${state.primary ?? ''} in place, because ${why}`,
+        message: `restarting PostgreSQL on ${state.primary ?? ''} in place because ${why}`,
       }),
   }),
   rule<readonly ServerView[]>({

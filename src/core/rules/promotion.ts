@@ -172,6 +172,9 @@ export const promotionRules: readonly Rule[] = [
         timeline,
         writeGapMs: writeDowntimeMs(change, view),
         ...(isAnswered ? {} : { areCommitsWaiting: true as const }),
+        ...(change.isRoutine && change.from === view.spec.primary
+          ? { isRoutine: true as const }
+          : {}),
         at: situation.now,
       };
       const rest = isAnswered

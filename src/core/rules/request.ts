@@ -9,7 +9,12 @@ import { describeCommit } from '../git/source';
 import { type ServerView, type ClusterView } from '../situation';
 import { type PrimaryOverride, type RoleChange } from '../state';
 import { beginSwitchover, clearPrimaryOverride } from '../transitions/roles';
-import { isSwitchoverRequiredForRestart, describeSwitchoverForRestart } from '../restarts/order';
+import {
+  isInPlaceRestartDue,
+  isSwitchoverRequiredForRestart,
+  describeSwitchoverForRestart,
+} from '../restarts/order';
+import { describeSwitchoverLoss, findInPlaceReason } from '../restarts/unreplicated';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { hasSpaceForSwitchover, isDataVolumeFull } from '../servers/volume';
 import { findSwitchoverBlocker, type SwitchoverBlocker } from '../failover/switchover-blocker';
@@ -28,7 +33,7 @@ import { byIntegrity, describeCorruption } from '../activity/corruption';
 import { type Reason } from '../reasons';
 
 /** A pending switchover, with its reason and any obstacle that blocks it. */
-interface Request extends Pick<RoleChange, 'reason' | 'cause'> {
+interface Request extends Pick<RoleChange, 'reason' | 'cause' | 'isRoutine'> {
   readonly target: ServerView;
   readonly obstacle: SwitchoverBlocker | null;
 }
@@ -46,15 +51,14 @@ function findSwitchoverRequest(view: ClusterView): Request | null {
     state.request === null
       ? (findOtherOperation(view, 'switchover') ?? findUnfinishedEdit(view, target))
       : findOtherOperation(view, 'promote');
+  const { to: _, ...why } = desired;
   if (obstacle === null) {
-    return orEvacuation(view, {
-      target,
-      reason: desired.reason,
-      obstacle: obstacleOf(view, target),
-    });
+    const blocker =
+      obstacleOf(view, target) ?? (why.isRoutine ? findLossObstacle(view, target) : null);
+    return orEvacuation(view, { target, ...why, obstacle: blocker });
   }
   const handover = handoverRequest(view) ?? portHandoverRequest(view);
-  return handover ?? { target, reason: desired.reason, obstacle };
+  return handover ?? { target, ...why, obstacle };
 }
 
 /** A primary that is about to become unavailable cannot wait for a blocked switchover. */
@@ -64,6 +68,14 @@ function orEvacuation(view: ClusterView, request: Request): Request {
 }
 
 const pending = (because: string): SwitchoverBlocker => ({ reason: 'SwitchoverPending', because });
+
+function findLossObstacle(view: ClusterView, target: ServerView): SwitchoverBlocker | null {
+  const loss = describeSwitchoverLoss(view, target);
+  return loss === null ? null : pending(loss + describeChoice(view));
+}
+
+const describeChoice = ({ spec, state }: ClusterView): string =>
+  `. Set \`primary: ${state.primary ?? ''}\` in the cluster file to keep the current primary, or run \`pgswarm promote ${spec.cluster} ${spec.primary}\` to switch back`;
 
 /** Finds work that must precede a declared switchover, so that no further switchover is needed. */
 function findUnfinishedEdit(view: ClusterView, target: ServerView): SwitchoverBlocker | null {
@@ -147,9 +159,8 @@ function findOtherOperation(view: ClusterView, kind: RequestKind): SwitchoverBlo
   return { reason, because: describeOperation(operation) };
 }
 
-interface DesiredPrimary {
+interface DesiredPrimary extends Pick<RoleChange, 'reason' | 'isRoutine'> {
   readonly to: string;
-  readonly reason: string;
 }
 
 function manualRequest({ state }: ClusterView): DesiredPrimary | null {
@@ -165,13 +176,18 @@ function manualRequest({ state }: ClusterView): DesiredPrimary | null {
 function declared(view: ClusterView): DesiredPrimary | null {
   const { spec, state, generation } = view;
   if (activePrimaryOverride(view) !== null) {
-    return isFailbackDue(view)
-      ? { to: spec.primary, reason: 'the declared primary has recovered (failback: auto)' }
+    return isFailbackDue(view) && describeFailbackLoss(view) === null
+      ? {
+          to: spec.primary,
+          reason: 'the declared primary has recovered (failback: auto)',
+          isRoutine: true,
+        }
       : null;
   }
-  return spec.primary === state.primary
-    ? null
-    : { to: spec.primary, reason: `declared in generation ${generation}${origin(view)}` };
+  if (spec.primary === state.primary) return null;
+  const isReturn = state.lastChange?.isRoutine === true && state.lastChange.from === spec.primary;
+  const reason = `declared in generation ${generation}${origin(view)}`;
+  return { to: spec.primary, reason, ...(isReturn ? { isRoutine: true } : {}) };
 }
 
 /**
@@ -188,7 +204,12 @@ function isFailbackDue({ spec, situation, nowMs }: ClusterView): boolean {
   return failback === 'auto' && sinceMs !== undefined && nowMs - sinceMs >= failbackAfterMs;
 }
 
-interface HandoverReason extends Pick<RoleChange, 'reason' | 'cause'> {
+function describeFailbackLoss(view: ClusterView): string | null {
+  const target = view.servers.find(({ name }) => name === view.spec.primary);
+  return target === undefined ? null : describeSwitchoverLoss(view, target);
+}
+
+interface HandoverReason extends Pick<RoleChange, 'reason' | 'cause' | 'isRoutine'> {
   /**
    * Whether the primary is about to become unavailable. If so, an aborted switchover is retried
    * without backoff.
@@ -205,7 +226,8 @@ interface HandoverReason extends Pick<RoleChange, 'reason' | 'cause'> {
  * Returns the reason why the primary should step down, such as a drained node, or null if it can
  * remain the primary.
  */
-function findHandoverReason({ primary, swarm, state, spec }: ClusterView): HandoverReason | null {
+function findHandoverReason(view: ClusterView): HandoverReason | null {
+  const { primary, swarm, state, spec } = view;
   if (primary === null) return null;
   const { name, nodeId, report } = primary;
   const isDiskFull = isDataVolumeFull(primary);
@@ -214,17 +236,25 @@ function findHandoverReason({ primary, swarm, state, spec }: ClusterView): Hando
   if (node?.availability === 'drain') return urgent(`the node ${node.hostname} is drained`);
   if (isDiskFull) return urgent(`the data volume for ${name} is full`);
   // In manual mode, no failover follows, and the next container resumes as the primary.
-  if (report?.isLeaving === true && spec.failover.mode === 'automatic') {
+  if (
+    report?.isLeaving === true &&
+    spec.failover.mode === 'automatic' &&
+    !isReplacedInPlace(view)
+  ) {
     return urgent(`the container for ${name} is shutting down`);
   }
   if (!isSwitchoverRequiredForRestart(state)) return null;
   return {
     reason: describeSwitchoverForRestart(state),
     cause: 'turn',
+    ...(state.restart?.rollout?.isRequested === true ? {} : { isRoutine: true }),
     isUrgent: false,
     isDiskFull,
   };
 }
+
+const isReplacedInPlace = (view: ClusterView): boolean =>
+  isInPlaceRestartDue(view.state) && findInPlaceReason(view) !== null;
 
 /**
  * If the primary needs to give up its role, requests a switchover to the eligible standby with the
@@ -243,6 +273,7 @@ function handoverRequest(view: ClusterView): Request | null {
   };
   const target = view.servers
     .filter((server) => server !== primary && failoverPriority(server.name, view) > 0)
+    .filter((server) => why.isRoutine !== true || describeSwitchoverLoss(view, server) === null)
     .filter((server) => !isDiskFull || hasSpaceForSwitchover(server))
     .filter((server) => (isUrgent || !server.isRemoved) && obstacleTo(view, server) === null)
     .toSorted((a, b) => byIntegrity(a, b) || rank(b) - rank(a))[0];
@@ -296,16 +327,19 @@ function findCorruptionObstacle(
  * Returns a message suffix that explains how the mismatch between the declared and the actual
  * primary will be resolved.
  */
-function failbackHint({ declared, to }: PrimaryOverride, { spec, situation }: ClusterView): string {
+function failbackHint({ declared, to }: PrimaryOverride, view: ClusterView): string {
+  const { spec, situation } = view;
   const { failback, failbackAfterMs } = spec.failover;
   if (failback === 'auto') {
+    const loss = describeFailbackLoss(view);
+    if (loss !== null) return `. Failback is postponed because ${loss}${describeChoice(view)}`;
     return `. Failback will start once ${declared} has been streaming for ${failbackAfterMs / 1000} s`;
   }
   if (failback === 'adopt' && situation.record.source.kind === 'git') {
     return `. The operator commits \`primary: ${to}\` to ${situation.record.source.path} (failback: adopt); if the push is refused, commit that change yourself`;
   }
   const hint = failback === 'adopt' ? ' (failback: adopt requires a cluster managed from Git)' : '';
-  return `. Set \`primary: ${to}\` in the cluster file to keep the current primary, or run \`pgswarm promote ${spec.cluster} ${declared}\` to switch back${hint}`;
+  return describeChoice(view) + hint;
 }
 
 export const switchoverRequestRules: readonly Rule[] = [

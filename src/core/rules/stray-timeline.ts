@@ -4,6 +4,7 @@
  */
 import { listOperations } from '../operations/active';
 import { promotableStandbys } from '../restarts/rollout';
+import { describeSwitchoverLoss } from '../restarts/unreplicated';
 import { isReceivingWal } from '../replication/cascade';
 import { type ClusterView } from '../situation';
 import { recordRestartRequest } from '../transitions/maintenance';
@@ -21,6 +22,16 @@ function describeStrayTimeline({ primary, state }: ClusterView): string | null {
     : null;
 }
 
+function describeManualSwitchover(view: ClusterView): string {
+  const [loss] = promotableStandbys(view).flatMap(
+    (each) => describeSwitchoverLoss(view, each) ?? [],
+  );
+  const { cluster, primary } = view.state;
+  return loss === undefined
+    ? ''
+    : `; ${loss}. To switch over anyway, run: pgswarm restart ${cluster} ${primary ?? ''} --switchover`;
+}
+
 export const strayTimelineRules: readonly Rule[] = [
   rule<string>({
     id: 'timeline-overtake',
@@ -30,7 +41,9 @@ export const strayTimelineRules: readonly Rule[] = [
     when: (view) => {
       const because = describeStrayTimeline(view);
       if (because === null || listOperations(view).length > 0) return null;
-      return promotableStandbys(view).some((each) => isReceivingWal(each, view)) ? because : null;
+      const standbys = promotableStandbys(view);
+      const isLossless = standbys.every((each) => describeSwitchoverLoss(view, each) === null);
+      return isLossless && standbys.some((each) => isReceivingWal(each, view)) ? because : null;
     },
     because: (because) => because,
     steps: (because, { state, situation }) =>
@@ -52,8 +65,8 @@ export const strayTimelineRules: readonly Rule[] = [
     about:
       "The archive has a higher timeline than the primary's, and a switchover is not possible yet.",
     when: describeStrayTimeline,
-    because: (because, { state }) =>
-      `${because}; until the next switchover, restores need --timeline ${state.timeline ?? ''}`,
+    because: (because, view) =>
+      `${because}; until the next switchover, restores need --timeline ${view.state.timeline ?? ''}${describeManualSwitchover(view)}`,
     condition: { type: 'RecoveryWindow', reason: 'StrayTimeline' },
   }),
 ];

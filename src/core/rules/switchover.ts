@@ -9,7 +9,7 @@
  * afterwards. The state record never permits two primaries.
  */
 import { hasDelayedReplay } from '../replication/delayed';
-import { listSlotsPendingSync, formatMissingSlotsWarning } from '../replication/subscribers';
+import { listSlotsPendingSync } from '../replication/subscribers';
 import { hasReached, type Position, positionAt } from '../postgres/position';
 import { type WalPosition } from '../replication/types';
 import {
@@ -33,7 +33,7 @@ import {
 import { findSwitchoverBlocker, measureReplayLag } from '../failover/switchover-blocker';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { promotableStandbys } from '../restarts/rollout';
-import { formatNameList } from '../postgres/contents';
+import { describeSwitchoverLoss } from '../restarts/unreplicated';
 
 /** With at most this much replication lag, the target catches up within milliseconds. */
 export const MAX_LAG_BEFORE_SHUTDOWN_BYTES = 1024 * 1024;
@@ -170,7 +170,7 @@ export const switchoverRules: readonly Rule[] = [
     id: 'switchover-give-up',
     section: 'switchover',
     about:
-      'Aborts the switchover if the primary crashes, if the target becomes ineligible or keeps lagging, or if the CHECKPOINT stops making progress. The primary has not been told to stop at this point.',
+      'Aborts the switchover if the primary crashes, if the target becomes ineligible or keeps lagging, if the CHECKPOINT stops making progress, or if a routine switchover would lose unlogged rows or a logical slot. The primary has not been told to stop at this point.',
     when: (view) => {
       const found = findRoleChangeInPhase(view, 'checkpointing');
       if (found === null) return null;
@@ -199,10 +199,10 @@ export const switchoverRules: readonly Rule[] = [
     },
     because: ({ change }) =>
       `${change.from} has completed its CHECKPOINT and ${change.to} has nearly caught up`,
-    steps: ({ change }, view) =>
+    steps: ({ change, to }, view) =>
       buildStateUpdateSteps(beginOldPrimaryShutdown(view.state, change, view.situation.now), {
         summary: `stop PostgreSQL on ${change.from} (write downtime starts here)`,
-        message: `stopping ${change.from} so that ${change.to} can take over${formatMissingSlotsWarning(view, change.to)}${formatUnloggedWarning(view)}`,
+        message: `stopping ${change.from} so that ${change.to} can take over${formatLossWarning(to, view)}`,
       }),
   }),
   rule<ActiveRoleChange>({
@@ -265,6 +265,10 @@ function obstacleBeforeStop(found: ActiveRoleChange, view: ClusterView): string 
   const { timeoutMs } = view.spec.switchover;
   if (hasCrashed(from)) return `PostgreSQL on ${change.from} exited unexpectedly`;
   const isCheckpointed = from?.report?.checkpointedFor === change.id;
+  // The report of the checkpoint includes the tables and slots that were created just before it.
+  const isChecked = change.isRoutine === true && isCheckpointed && to?.asStandby != null;
+  const loss = isChecked ? describeSwitchoverLoss(view, to) : null;
+  if (loss !== null) return loss;
   if (stalledMs > CHECKPOINT_TIMEOUT_MS) {
     return isCheckpointed
       ? `${change.to} did not catch up with ${change.from} within five minutes`
@@ -305,8 +309,7 @@ function isClose({ from, to }: ActiveRoleChange, { spec }: ClusterView): boolean
   return isPrompt && bytes <= spec.switchover.lagBytesMax;
 }
 
-function formatUnloggedWarning(view: ClusterView): string {
-  const unlogged = view.primary?.report?.contents?.unlogged;
-  if (unlogged === undefined || unlogged.count === 0 || usesSharedStorage(view)) return '';
-  return `; this empties the unlogged tables (${formatNameList(unlogged)})`;
+function formatLossWarning(to: ServerView | null, view: ClusterView): string {
+  const loss = to === null ? null : describeSwitchoverLoss(view, to);
+  return loss === null ? '' : `, although ${loss}`;
 }

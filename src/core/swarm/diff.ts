@@ -47,9 +47,6 @@ const LOG_DRIVER = 'log driver';
 export const describeUnexpectedMount = (target: string): string =>
   describeUnexpected(`mount ${target}`);
 
-export const describeUnexpectedSecret = (file: string): string =>
-  describeUnexpected(`secret ${file}`);
-
 const describeUnexpected = (path: string): string => `${path} not in the spec`;
 
 interface Fact {

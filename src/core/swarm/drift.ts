@@ -1,14 +1,8 @@
 /** Detects Swarm services that have drifted from the spec or are being updated. */
-import { IMPORT_SECRET_FILE } from '../names';
 import { PROTOCOL_0_4_0 } from '../protocol';
 import { type DesiredService } from '../steps';
 import { RESTORE_SOURCE_MOUNT_PATH } from './desired';
-import {
-  diffServiceSpec,
-  describeUnexpectedMount,
-  describeUnexpectedSecret,
-  type NetworkIds,
-} from './diff';
+import { diffServiceSpec, describeUnexpectedMount, type NetworkIds } from './diff';
 import { type ObservedNetwork, type ObservedService } from '../observation';
 import { type ServerView, type ClusterView } from '../situation';
 import { findLastStartError, listTaskDifferences } from './tasks';
@@ -35,16 +29,6 @@ const isKeptSourceMount = (
   !/mount/i.test(findLastStartError(swarm, service?.name) ?? '') &&
   (spec.bootstrap?.restore !== undefined || (lastReport?.protocol ?? 1) < PROTOCOL_0_4_0);
 
-/**
- * Detaching the primary from an import's source takes a switchover, which would empty the unlogged
- * tables that were just imported. Such a primary is detached at its next update, or as a standby.
- */
-const isPostponedDetachment = (path: string, server: ServerView, view: ClusterView): boolean =>
-  path === describeUnexpectedSecret(IMPORT_SECRET_FILE) &&
-  server === view.primary &&
-  view.servers.length > 1 &&
-  server.report?.contents?.unlogged.count !== 0;
-
 /** The services that differ from their desired spec, with standbys before the primary. */
 export function findServiceDrifts(view: ClusterView): readonly ServiceDrift[] {
   const known = DRIFTS.get(view);
@@ -67,9 +51,7 @@ function driftOf(server: ServerView, view: ClusterView): ServiceDrift | null {
     ...differencesOf(desired, server.service, view.swarm?.networks ?? []),
     ...listTaskDifferences(view.swarm, desired.name),
   ];
-  const isSame = paths.every(
-    (path) => isKeptSourceMount(path, server, view) || isPostponedDetachment(path, server, view),
-  );
+  const isSame = paths.every((path) => isKeptSourceMount(path, server, view));
   return isSame ? null : { server, observed: server.service, desired, paths };
 }
 
@@ -78,7 +60,9 @@ function mustUpdateRemovedServer(server: ServerView, view: ClusterView): boolean
   const { state, situation } = view;
   const isKeyChanging = (state.key ?? situation.fingerprints?.next) !== undefined;
   const hasFailed = (server.report === null ? server.taskError : server.report.problem) !== null;
-  return isKeyChanging || hasFailed || mustReleasePort(server, view);
+  // Every standby reports this problem while the primary restarts in place.
+  const isWaiting = server.report?.problem?.reason === 'UpstreamUnreachable';
+  return isKeyChanging || (hasFailed && !isWaiting) || mustReleasePort(server, view);
 }
 
 /**

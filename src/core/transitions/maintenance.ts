@@ -59,7 +59,7 @@ export function beginRollout(
   };
 }
 
-/** Falls back to restarting the primary in place, because no standby can take over. */
+/** Falls back to restarting the primary in place, because no standby can take over without a loss. */
 export function fallBackToInPlaceRestart(state: ClusterState): ClusterState {
   const { restart } = state;
   if (restart?.rollout === undefined) return state;

@@ -126,7 +126,7 @@ export function beginSwitchover(
     readonly to: string;
     readonly generation: number;
     readonly at: string;
-  } & Pick<RoleChange, 'reason' | 'cause'>,
+  } & Pick<RoleChange, 'reason' | 'cause' | 'isRoutine'>,
 ): ClusterState {
   if (state.primary === null) {
     throw new Error('could not start a switchover: the cluster has no primary');
@@ -286,6 +286,7 @@ export function finishRoleChange(
     readonly timeline: number;
     readonly writeGapMs: number | null;
     readonly areCommitsWaiting?: true;
+    readonly isRoutine?: true;
     readonly at: string;
   },
 ): ClusterState {

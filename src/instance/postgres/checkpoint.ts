@@ -1,5 +1,6 @@
 /** Runs the checkpoints that precede backups, switchovers and restarts. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { listUnloggedTables } from '../../adapters/postgres/contents';
 import { explainPostgresFailure } from '../../adapters/postgres/failures';
 import { LocalConnection } from '../../adapters/postgres/local-connection';
 import { CHECKPOINT_SQL, FILL_WAL_SEGMENT_SQL } from '../../adapters/postgres/sql';
@@ -35,6 +36,7 @@ export async function runRequestedCheckpoint(
       return;
     }
     await checkpointUntilShort(context, connection, signal);
+    await reportNewUnloggedTables(context, signal);
     await connection
       .query(FILL_WAL_SEGMENT_SQL, { timeoutMs: FILL_MAX_MS })
       .catch((error: unknown) => {
@@ -133,6 +135,23 @@ async function withConnection(
   } finally {
     signal.removeEventListener('abort', onAbort);
     connection.close();
+  }
+}
+
+/** The last inspection can be a minute old, and a routine switchover must not empty a newer table. */
+async function reportNewUnloggedTables(
+  { state, machine, log }: Dependencies,
+  signal: AbortSignal,
+): Promise<void> {
+  const { contents, isLeaving } = state.values;
+  if (contents?.unlogged.count !== 0 || isLeaving) return;
+  try {
+    const unlogged = await listUnloggedTables(machine, () => signal.throwIfAborted());
+    state.set({ contents: { ...contents, unlogged } });
+  } catch (error) {
+    signal.throwIfAborted();
+    log.warn('Could not check for unlogged tables', { error: errorMessage(error) });
+    state.set({ contents: null });
   }
 }
 
