@@ -50,8 +50,8 @@ refuse_disk() {
 }
 
 # Moves the sockets, password files and other runtime files to their own tmpfs, so that PostgreSQL can
-# be reconfigured and restarted while Docker's disk or /dev/shm is full. A directory that the user has
-# mounted at /run/pgswarm is kept.
+# be reconfigured and restarted while Docker's disk or /dev/shm is full. A mount at /run/pgswarm,
+# which a server with a read-only root file system has, is kept.
 move_runtime_files_to_memory() {
   local run=/run/pgswarm memory=/run/pgswarm-memory
   if [ -n "${PGSWARM_RUN_DIR:-}" ] || [ ! -w "$memory" ]; then return; fi
@@ -64,11 +64,18 @@ move_runtime_files_to_memory() {
 }
 
 # Swarm starts a container only once. After `docker restart`, it would neither update nor stop this one,
-# which would keep the volume from its replacement. The link remains from the first start.
+# which would keep the volume from its replacement. The tasks that have started are therefore listed in
+# the lock file, after the block that the disk probe overwrites.
 exit_if_restarted() {
-  if [ -z "${PGSWARM_TASK:-}" ] || [ ! -L /run/pgswarm ]; then return; fi
-  log error "This container cannot be restarted, because its Swarm task has ended. Swarm starts a new container instead."
-  exit 1
+  [ -n "${PGSWARM_TASK:-}" ] || return 0
+  if grep -qaxF "$PGSWARM_TASK" "$lock"; then
+    log error "This container cannot be restarted, because its Swarm task has ended. Swarm starts a new container instead."
+    exit 1
+  fi
+  local size='>4096'
+  [ -z "$(find "$lock" -size +64k)" ] || size=4096
+  { truncate -s "$size" "$lock" && printf '\n%s\n' "$PGSWARM_TASK" >> "$lock"; } \
+    || log warn "Could not record the Swarm task in the lock file"
 }
 
 unset PGSWARM_VOLUME_PROBLEM
@@ -77,7 +84,6 @@ if [ "${1:-}" = instance ]; then
   # Each file operation on a hung volume occupies one of Node's I/O threads. With the default of
   # four, a hung archive volume would also block the workers that use other volumes.
   export UV_THREADPOOL_SIZE=${UV_THREADPOOL_SIZE:-32}
-  exit_if_restarted
   move_runtime_files_to_memory
   # On shared storage, each server has its own directory.
   [ -z "${PGSWARM_SHARED_DIR:-}" ] || (umask 077 && mkdir -p "$data") 2> /dev/null || true
@@ -93,6 +99,7 @@ if [ "${1:-}" = instance ]; then
     owner=$(stat -c '%U (%u:%g), mode %a' "$data" 2> /dev/null || echo unknown)
     report "$data is not writable by user $(id -un) ($(id -u):$(id -g)): its owner is $owner. Run chown -R $(id -u):$(id -g) on the volume, or use a new volume."
   else
+    exit_if_restarted
     # Use a high descriptor number. Node sets close-on-exec on the low descriptors that it inherits,
     # but the children of the instance manager must hold the lock too.
     exec 200>> "$lock"

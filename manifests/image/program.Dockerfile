@@ -2,8 +2,9 @@
 # provide PostgreSQL, Node and the postgres user. `pgswarm image build` prepares the build context.
 RUN install -d -m 0700 -o postgres -g postgres \
       /var/lib/pgswarm /var/lib/pgswarm/data /var/lib/pgswarm/archive /run/pgswarm
-# Lets the entrypoint move /run/pgswarm to memory.
-RUN chgrp postgres /run && chmod 1775 /run
+# Lets the entrypoint move /run/pgswarm to memory. Before runc 1.1.8, a tmpfs that is mounted there
+# takes the mode of the directory.
+RUN chgrp postgres /run && chmod 1775 /run && chmod 1777 /run/pgswarm
 
 ENV PATH=/usr/lib/postgresql/${PG_MAJOR}/bin:/usr/local/bin:/usr/bin:/bin \
     LANG=C.UTF-8 \

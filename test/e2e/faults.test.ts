@@ -212,10 +212,10 @@ describe('infrastructure faults', function () {
     await deployment.ready(CLUSTER);
     const type = ['stat', '-f', '-c', '%T', '/run/pgswarm/'];
     expect(await deployment.inside(`pgswarm-${CLUSTER}-pg1`, type)).to.include('tmpfs');
-    for (const path of ['/run/pgswarm/', '/dev/shm/pgswarm/']) {
-      const mount = await deployment.inside(`pgswarm-${CLUSTER}-pg1`, ['df', path]);
-      expect(mount).to.include('/run/pgswarm-memory');
-    }
+    const mount = await deployment.inside(`pgswarm-${CLUSTER}-pg1`, ['df', '/dev/shm/pgswarm/']);
+    expect(mount).to.include('/run/pgswarm-memory');
+    const root = ['findmnt', '--noheadings', '--output', 'OPTIONS', '/'];
+    expect(await deployment.inside(`pgswarm-${CLUSTER}-pg1`, root)).to.match(/^ro,/);
     await remove();
   });
 

@@ -365,10 +365,10 @@ describe('a pair on a real Swarm', function () {
 /** Slows down promotion, and returns a function that restores the settings. */
 async function slowPromotion(deployment: Deployment, target: string): Promise<() => Promise<void>> {
   const file = '/var/lib/pgswarm/data/pgdata/postgresql.auto.conf';
-  const slow = `cp ${file} /tmp/before && echo "recovery_end_command = 'sleep 15'" >> ${file}`;
+  const slow = `cp ${file} /dev/shm/before && echo "recovery_end_command = 'sleep 15'" >> ${file}`;
   await deployment.inside(`pgswarm-orders-${target}`, ['sh', '-c', slow]);
   await deployment.asSuperuser(CLUSTER, target, 'select pg_reload_conf()');
   return async () => {
-    await deployment.inside(`pgswarm-orders-${target}`, ['cp', '/tmp/before', file]);
+    await deployment.inside(`pgswarm-orders-${target}`, ['cp', '/dev/shm/before', file]);
   };
 }

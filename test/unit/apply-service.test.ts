@@ -20,6 +20,7 @@ describe('creating and updating a service', () => {
   let server: Server;
   let docker: Docker;
   let driver: string;
+  let engine = '26.1.5+dfsg1';
   let seen: DesiredServiceSpec;
   let written: DesiredServiceSpec;
   /** The X-Registry-Auth header of the last write. */
@@ -46,7 +47,9 @@ describe('creating and updating a service', () => {
         const name = named(url);
         answer(name === 'nothing' ? [] : [{ ID: 'id', Spec: { Name: name } }]);
       } else if (path.startsWith('/info')) answer({ LoggingDriver: driver });
-      else answer({ Spec: seen });
+      else if (path.startsWith('/nodes/')) {
+        answer({ Description: { Engine: { EngineVersion: engine } } });
+      } else answer({ Spec: seen });
     }).listen(0, '127.0.0.1');
     await once(server, 'listening');
     const { port } = server.address() as AddressInfo;
@@ -86,6 +89,31 @@ describe('creating and updating a service', () => {
       await update(after);
       expect(count()).to.equal(expected);
     }
+  });
+
+  it('makes the root file system read-only, but only together with a new container', async () => {
+    const { spec } = buildClusterView(running(), running().state!).desired!.services[0]!;
+    const withContainer = (changes: object): DesiredServiceSpec => {
+      const ContainerSpec = { ...spec.TaskTemplate.ContainerSpec, ...changes };
+      return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec } };
+    };
+    const result = (): readonly unknown[] => [
+      written.TaskTemplate.ContainerSpec['ReadOnly'],
+      JSON.stringify(written).includes('"/run/pgswarm"'),
+    ];
+    await create(spec);
+    expect(result()).to.deep.equal([true, true]);
+    await create(withContainer({ Args: ['endpoint'] }));
+    expect(result()).to.deep.equal([true, false]);
+    seen = spec;
+    await update(spec);
+    expect(result()).to.deep.equal([undefined, false]);
+    await update(withContainer({ Image: 'pgswarm:next' }));
+    expect(result()).to.deep.equal([true, true]);
+    engine = '20.10.24';
+    await create(spec);
+    expect(result()).to.deep.equal([undefined, false]);
+    engine = '26.1.5+dfsg1';
   });
 
   it("gives a network the installation's MTU, unless the cluster file sets one", async () => {

@@ -23,7 +23,7 @@ import {
 import { secretFingerprint } from '../keys';
 import { ANONYMOUS_REGISTRY_AUTH } from '../registry-credentials';
 import { type RegistryAuthLookup } from '../registry-secrets';
-import { withRuntimeMount } from '../../core/swarm/desired';
+import { withRuntimeMounts } from '../../core/swarm/desired';
 import { ABANDONED_TASK } from '../../core/swarm/tasks';
 import { type Docker } from './docker';
 import { readControlNetwork } from './networks';
@@ -101,7 +101,10 @@ async function createService(
   spec: DesiredServiceSpec,
   authFor: RegistryAuthLookup,
 ): Promise<void> {
-  const body = await withRotation(docker, await withIds(docker, withRuntimeMount(spec)));
+  const body = await withRotation(
+    docker,
+    await withIds(docker, await withReadOnlyRoot(docker, spec)),
+  );
   const registryAuth = authFor(imageOf(spec));
   await docker.post('/services/create', { body, registryAuth, timeoutMs: SERVICE_TIMEOUT_MS });
 }
@@ -124,10 +127,23 @@ async function updateService(
   const merged = mergeUserSettings(wanted, current, formerImportNetworkId);
   const next = differences.includes(ABANDONED_TASK) ? withNewTask(merged) : merged;
   const isReplaced = diffServiceSpec(wanted, current).some(replacesContainer);
-  const body = isReplaced ? await withRotation(docker, withRuntimeMount(next)) : next;
+  const body = isReplaced ? await withRotation(docker, await withReadOnlyRoot(docker, next)) : next;
   const registryAuth = authFor(imageOf(next)) ?? fallbackAuth(imageOf(current), imageOf(next));
   const options = { query: { version }, registryAuth, timeoutMs: SERVICE_TIMEOUT_MS };
   await docker.post(`${path}/update`, { ...options, body });
+}
+
+async function withReadOnlyRoot(
+  docker: Docker,
+  spec: DesiredServiceSpec,
+): Promise<DesiredServiceSpec> {
+  const { ContainerSpec, Placement } = spec.TaskTemplate;
+  if (String(ContainerSpec['Args']) !== 'instance') return withRuntimeMounts(spec, undefined);
+  const id = /node\.id==(\S+)/.exec(Placement.Constraints.join(' '))?.[1] ?? '';
+  const node = (await docker.get(`/nodes/${id}`)) as {
+    readonly Description?: { readonly Engine?: { readonly EngineVersion?: string } };
+  };
+  return withRuntimeMounts(spec, node.Description?.Engine?.EngineVersion);
 }
 
 /** Has the effect of `docker service update --force`. */

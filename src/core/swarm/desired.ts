@@ -336,22 +336,34 @@ function containerOf(
 }
 
 /**
- * Gives a server a tmpfs for its runtime files, which queries cannot fill as they can `/dev/shm`. Images
- * from before 0.5.0 do not use it, so apply this only to a service that gets a new container anyway.
+ * Makes the root file system of a server or an endpoint read-only, so that nothing can be stored where
+ * it would be lost. A server gets a tmpfs for its sockets, and one for its keys, which queries cannot
+ * fill as they can `/dev/shm`. Apply this only to a service that gets a new container anyway.
+ *
+ * Before runc 1.1.8, a tmpfs belongs to root and has the mode of the directory that it covers, which
+ * is 0700 in images before 0.6.0. A server on such an engine therefore keeps a writable root.
  */
-export function withRuntimeMount(spec: DesiredService['spec']): DesiredService['spec'] {
-  const Target = '/run/pgswarm-memory';
+export function withRuntimeMounts(
+  spec: DesiredService['spec'],
+  engineVersion: string | undefined,
+): DesiredService['spec'] {
   const { ContainerSpec: container } = spec.TaskTemplate;
+  const withChanges = (changes: object): DesiredService['spec'] => ({
+    ...spec,
+    TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: { ...container, ...changes } },
+  });
+  if (String(container['Args']) === 'endpoint') return withChanges({ ReadOnly: true });
+  if (String(container['Args']) !== 'instance') return spec;
+  const isReadOnly = Number.parseInt(engineVersion ?? '', 10) >= FIRST_ENGINE_WITH_TMPFS_MODE;
   const mounts = (container['Mounts'] ?? []) as readonly { readonly Target: string }[];
-  const isServer = String(container['Args']) === 'instance';
-  if (!isServer || mounts.some((mount) => mount.Target === Target)) return spec;
   const TmpfsOptions = { SizeBytes: SHARED_MEMORY_BYTES, Mode: SHARED_MEMORY_MODE };
-  const ContainerSpec = {
-    ...container,
-    Mounts: [...mounts, { Type: 'tmpfs', Target, TmpfsOptions }],
-  };
-  return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec } };
+  const added = ['/run/pgswarm-memory', ...(isReadOnly ? ['/run/pgswarm'] : [])]
+    .filter((path) => mounts.every(({ Target }) => Target !== path))
+    .map((Target) => ({ Type: 'tmpfs', Target, TmpfsOptions }));
+  return withChanges({ Mounts: [...mounts, ...added], ...(isReadOnly ? { ReadOnly: true } : {}) });
 }
+
+const FIRST_ENGINE_WITH_TMPFS_MODE = 25;
 
 /** Mounts a secret under `/run/secrets`, readable only by `postgres`. */
 export const buildSecretMount = (file: string, name: string): unknown => ({
