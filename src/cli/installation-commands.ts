@@ -82,6 +82,7 @@ export const createInstallationCommands = (
   addBuildOptions(createCommandWithHelp('upgrade'))
     .argument('[CLUSTER]', 'cluster whose servers to upgrade; omit to upgrade the operators')
     .option('--image <NAME>', 'image to upgrade to')
+    .option('--yes', 'do not ask for confirmation')
     .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 600)
     .action(async (cluster: string | undefined, options: UpgradeOptions) => {
       const done =

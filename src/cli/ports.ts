@@ -1,5 +1,6 @@
 /** The external dependencies of the commands, injected so that tests can replace them. */
 import { type Duplex, type Readable } from 'node:stream';
+import { type ServerClients } from '../core/endpoint/clients';
 import { type DecisionRecording } from '../core/memory/recording';
 import { type HistoryEntry } from '../core/history';
 import { type ObservedSwarm } from '../core/observation';
@@ -112,6 +113,8 @@ export interface OperatorClient {
   superuser(name: string, by: string): Promise<Credentials>;
   /** Returns a server's current sessions, including their query text. */
   activity(name: string, server: string): Promise<ServerActivity>;
+  /** Returns a server's clients, including those that connect through an endpoint. */
+  clients(name: string, server: string): Promise<ServerClients>;
   /** Returns the failing overlay links that the operator on the connected node knows about. */
   overlayFaults(): Promise<readonly OverlayFault[]>;
   /** Returns the CA certificate for clients, in PEM format. */

@@ -17,6 +17,7 @@ import { type CliPorts } from './ports';
 import { listSpecChanges, type SpecChange } from './text/spec-changes';
 import { type ObservedNode } from '../core/observation';
 import { assertImagePostgresVersion } from './image-version';
+import { forecastLockouts } from './lockouts';
 import { assertOperatorSupports } from './operator-support';
 
 export interface SpecProposal {
@@ -71,8 +72,10 @@ export async function buildSpecProposal(
   const record = present.value;
   const proposed = await retryDuringElection(ports, () => withDataVersion(store, declared, record));
   const proposal = { ...compare(record, proposed), nodes };
-  const consequences = [...staleFileWarnings(file, record), ...proposal.consequences];
-  return proposal.outcome === 'changed' ? { ...proposal, consequences } : proposal;
+  if (proposal.outcome !== 'changed') return proposal;
+  const lockouts = await forecastLockouts(ports, record.spec, proposed.spec);
+  const consequences = [...staleFileWarnings(file, record), ...proposal.consequences, ...lockouts];
+  return { ...proposal, consequences };
 }
 
 /** Throws if the image or the operator cannot run the spec. `plan` and `apply` both check this. */

@@ -258,7 +258,7 @@ function drainField({ spec }: ClusterView, { report }: ServerView): { readonly d
 }
 
 /** Adds `hba` rules for the second login of each role whose password has been rotated. */
-function withLoginRules(spec: Spec, { logins = {} }: ClusterState): Spec {
+export function withLoginRules(spec: Spec, { logins = {} }: ClusterState): Spec {
   const isDeclared = (login: string): boolean =>
     spec.postgres.owner === login || spec.roles?.some(({ name }) => name === login) === true;
   const roles = Object.keys(logins).filter((role) => !isDeclared(secondLoginName(role)));

@@ -351,6 +351,7 @@ type WarningReason =
   | 'RecordsMissing'
   | 'RecordsUnprotected'
   | 'OverlayFailing'
+  | 'PoolerVulnerable'
   | 'PreviousDatabaseKept'
   | 'PrivateNetworkShared'
   | 'PrivateNetworkUnchecked'

@@ -12,6 +12,7 @@ import { DatabaseError, type Client } from 'pg';
 import {
   keepTlsSettings,
   renderPgBouncerConfig,
+  serverAuthorityFile,
   type PoolerEnvironment,
   type PoolerLimits,
 } from '../core/endpoint/pgbouncer';
@@ -35,8 +36,8 @@ export class PoolerConfig {
   readonly #withoutHandshakes: WithoutHandshakes;
   /** The configuration that PgBouncer last loaded, or null if it is unknown. */
   #loaded: string | null = null;
-  /** Whether the loaded TLS settings require TLS, or null if they are unknown or outdated. */
-  #isTlsRequired: boolean | null = false;
+  /** The loaded TLS modes, or null if the TLS settings are unknown or outdated. */
+  #tlsModes: string | null = describeTlsModes(undefined);
 
   constructor(environment: PoolerEnvironment, admin: Client, withoutHandshakes: WithoutHandshakes) {
     this.#environment = environment;
@@ -50,25 +51,29 @@ export class PoolerConfig {
 
   /** Makes the next `load` read the certificate again. */
   invalidateCertificate(): void {
-    this.#isTlsRequired = null;
+    this.#tlsModes = null;
   }
 
   /** Writes and loads the configuration, unless it is unchanged. */
   async load(to: readonly ServerRoutingReport[], limits: PoolerLimits): Promise<void> {
     const hba = to[0]?.settings.hba?.join('\n');
+    const authority = to[0]?.authority;
     const settings = renderPgBouncerConfig(to, this.#environment, limits);
-    const text = `${settings}${hba ?? ''}`;
+    const text = `${settings}${hba ?? ''}${authority ?? ''}`;
     if (text !== this.#loaded) {
       this.#loaded = null;
       if (hba !== undefined) await writeAtomically(this.#environment.files.hba, `${hba}\n`);
+      if (authority !== undefined) {
+        await writeAtomically(serverAuthorityFile(this.#environment.files), authority);
+      }
       await this.#reload(settings, { keepsTls: true });
       this.#loaded = text;
     }
-    const isTlsRequired = to[0]?.settings.isTlsRequired === true;
-    if (isTlsRequired === this.#isTlsRequired) return;
-    this.#isTlsRequired = null;
+    const tlsModes = describeTlsModes(to[0]);
+    if (tlsModes === this.#tlsModes) return;
+    this.#tlsModes = null;
     await this.#withoutHandshakes(async () => await this.#reload(settings, { keepsTls: false }));
-    this.#isTlsRequired = isTlsRequired;
+    this.#tlsModes = tlsModes;
   }
 
   async #reload(settings: string, { keepsTls }: { keepsTls: boolean }): Promise<void> {
@@ -88,6 +93,9 @@ export class PoolerConfig {
     throw new OperatingError('transient', 'ProgramFailed', message);
   }
 }
+
+const describeTlsModes = (server: ServerRoutingReport | undefined): string =>
+  [server?.settings.isTlsRequired === true, server?.authority !== undefined].join();
 
 const settingsFile = ({ files }: PoolerEnvironment): string =>
   join(files.directory, 'pgbouncer.ini');

@@ -12,6 +12,7 @@ import { type EndpointLogin } from '../adapters/keys';
 import { type Log } from '../adapters/log';
 import { type TlsFiles } from '../adapters/tls/certificates';
 import {
+  hasUnsafeTransactionPooling,
   isRoutineReloadMessage,
   isVersionAtLeast,
   MAX_PEER_ID,
@@ -19,6 +20,11 @@ import {
   parsePgBouncerVersion,
   type PoolerEnvironment,
 } from '../core/endpoint/pgbouncer';
+import {
+  parsePoolerClients,
+  type EndpointClient,
+  type PoolerClientRow,
+} from '../core/endpoint/clients';
 import { type EndpointRoute, type ServerRoutingReport } from '../core/endpoint/route';
 import { hasServerConnection, summarizePools } from '../core/endpoint/pools';
 import { type EndpointNeighbors } from '../core/endpoint/status';
@@ -59,6 +65,7 @@ export class Pooler implements EndpointProgram {
   /** Clients may wait for up to two intervals before their database's limit is raised. */
   readonly measureEveryMs = 200;
   readonly peer: { readonly id: number; readonly port: number };
+  readonly hasUnsafeTransactionPooling = hasUnsafeTransactionPooling(readVersion());
   readonly #limits = new PoolLimits();
   readonly #config: PoolerConfig;
   /** Serializes changes to the configuration. */
@@ -202,6 +209,11 @@ export class Pooler implements EndpointProgram {
       }
       return { ...load, connectionsMax: this.#limits.budget(server) };
     });
+  }
+
+  async listClients(): Promise<readonly EndpointClient[]> {
+    const { rows } = await this.#console.query<PoolerClientRow>('SHOW CLIENTS');
+    return parsePoolerClients(rows, this.#machine.lookupDatabase);
   }
 
   async #exclusively<T>(work: () => T | Promise<T>): Promise<T> {
@@ -392,8 +404,10 @@ interface ClientRow {
   readonly id?: string;
 }
 
+const readVersion = (): string => execFileSync(PROGRAM, ['--version'], { encoding: 'utf8' });
+
 function requireSupportedVersion(): PoolerEnvironment['version'] {
-  const version = parsePgBouncerVersion(execFileSync(PROGRAM, ['--version'], { encoding: 'utf8' }));
+  const version = parsePgBouncerVersion(readVersion());
   if (isVersionAtLeast(version, MIN_PGBOUNCER_VERSION)) return version;
   const message = `found PgBouncer ${version.join('.')}, but connection pooling requires ${MIN_PGBOUNCER_VERSION.join('.')} or later; rebuild the image from a newer base image, or use pooling: none`;
   throw new OperatingError('fatal', 'ProgramFailed', message);

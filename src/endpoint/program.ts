@@ -3,6 +3,7 @@ import { type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { type EndpointClient } from '../core/endpoint/clients';
 import { type EndpointRoute } from '../core/endpoint/route';
 import { type EndpointNeighbors, type PoolerPeer } from '../core/endpoint/status';
 import { type EndpointLoad } from '../core/endpoint/types';
@@ -17,9 +18,11 @@ export interface EndpointProgram {
   readonly appliedRoute: EndpointRoute | null;
   /** Why logins are failing although the route is open, if the program can tell. */
   readonly loginProblem?: string | null;
+  readonly hasUnsafeTransactionPooling?: boolean;
   readonly measureEveryMs: number;
   /** Measures the load, and adjusts any connection limits to it. */
   measure(): Promise<EndpointLoad>;
+  listClients(): Promise<readonly EndpointClient[]>;
   /** The ID and port under which other endpoints forward cancel requests, if they need to. */
   readonly peer?: Omit<PoolerPeer, 'address'>;
   setNeighbors?(neighbors: EndpointNeighbors): void;

@@ -22,6 +22,7 @@ import {
   type HaproxyEnvironment,
   type ProxySlots,
 } from '../core/endpoint/haproxy';
+import { parseProxyClients, type EndpointClient } from '../core/endpoint/clients';
 import { intersectRanges } from '../core/endpoint/proxy-access';
 import { type EndpointLoad, type ProxyAccess } from '../core/endpoint/types';
 import { type EndpointRoute, type ServerRoutingReport } from '../core/endpoint/route';
@@ -113,6 +114,10 @@ export class TransparentProxy implements EndpointProgram {
     const load = parseProxyLoad(reply);
     if (load === null) throw commandError([SHOW_LOAD_COMMAND], reply);
     return load;
+  }
+
+  async listClients(): Promise<readonly EndpointClient[]> {
+    return parseProxyClients(await this.#run(['show sess all']));
   }
 
   send(route: EndpointRoute): void {

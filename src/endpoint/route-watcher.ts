@@ -13,6 +13,7 @@ import { type ServerRoutingReport } from '../core/endpoint/route';
 import { errorMessage, OperatingError } from '../core/errors';
 import { ignoreAbortError } from '../adapters/abort';
 import { type EndpointAnnouncement, type EndpointNeighbors } from '../core/endpoint/status';
+import { type EndpointClient } from '../core/endpoint/clients';
 import { serverHostName } from '../core/names';
 
 export interface RouteWatcherOptions {
@@ -30,6 +31,8 @@ export interface RouteWatcherOptions {
   /** Whether the route that follows from the last reports is in effect. */
   readonly isApplied: () => boolean;
   readonly status: () => EndpointAnnouncement;
+  /** Resolves to undefined if the clients cannot be listed. */
+  readonly listClients?: () => Promise<readonly EndpointClient[] | undefined>;
   readonly onNeighbors: (neighbors: EndpointNeighbors) => void;
   /**
    * Called with the result of a poll. If the request failed, `report` is null and `because` gives
@@ -49,6 +52,8 @@ const DNS_TIMEOUT_MS = 1000;
  * sooner.
  */
 const DRAIN_WAIT_MS = 300;
+/** A server rejects requests of more than 1 MB. */
+const CLIENTS_MAX_LENGTH = 500_000;
 const RETRY_MS = 50;
 const RETRY_MAX_MS = 1000;
 
@@ -58,6 +63,8 @@ export class RouteWatcher {
   #digest: string | null = null;
   #pendingRequest: AbortController | null = null;
   #retryMs = RETRY_MS;
+  /** The list that the server has requested, which the next poll carries. */
+  #clients: readonly EndpointClient[] | undefined;
   #address: string | null = null;
   #workingAddress: string | null = null;
   /** Whether the in-flight request reported that this endpoint has finished draining. */
@@ -73,7 +80,8 @@ export class RouteWatcher {
   async run(): Promise<void> {
     while (!this.#ended.signal.aborted) {
       try {
-        const { digest, report, neighbors } = await this.#poll();
+        const { digest, report, neighbors, wantsClients } = await this.#poll();
+        if (wantsClients === true) void this.#sendClients();
         if (neighbors !== undefined) this.#options.onNeighbors(neighbors);
         this.#retryMs = RETRY_MS;
         if (digest === this.#digest) continue;
@@ -99,6 +107,13 @@ export class RouteWatcher {
   /** Sends the endpoint's status at once, instead of with the next poll. */
   sendStatus(): void {
     this.#pendingRequest?.abort();
+  }
+
+  async #sendClients(): Promise<void> {
+    const clients = await this.#options.listClients?.();
+    if (clients === undefined || JSON.stringify(clients).length > CLIENTS_MAX_LENGTH) return;
+    this.#clients = clients;
+    this.sendStatus();
   }
 
   close(): void {
@@ -157,7 +172,9 @@ export class RouteWatcher {
       isHeld: this.#reportedDrained,
       isApplied: this.#options.isApplied(),
       status: this.#options.status(),
+      clients: this.#clients,
     };
+    this.#clients = undefined;
     const answer = await exchange.request(
       { host: this.#address, port: peerPort },
       {

@@ -12,6 +12,7 @@ import {
   type ServerRoutingReport,
 } from '../core/endpoint/route';
 import { type EndpointAnnouncement } from '../core/endpoint/status';
+import { errorMessage } from '../core/errors';
 import { type EndpointEnvironment } from './environment';
 import { type EndpointProgram } from './program';
 import { RouteWatcher } from './route-watcher';
@@ -100,6 +101,13 @@ export class Router {
         isDrained: () => this.#dependencies.program.isServerDrained(server),
         isApplied: () => JSON.stringify(this.#dependencies.program.appliedRoute) === this.#route,
         status: () => this.#status(),
+        listClients: async () =>
+          await this.#dependencies.program.listClients().catch((error: unknown) => {
+            this.#dependencies.log.warn('Could not list the clients', {
+              error: errorMessage(error),
+            });
+            return undefined;
+          }),
         onNeighbors: (neighbors) => {
           if (this.#destinations[0] === server) {
             this.#dependencies.program.setNeighbors?.(neighbors);
@@ -114,13 +122,14 @@ export class Router {
 
   #status(): EndpointAnnouncement {
     const { kind, names } = this.#environment;
-    const { peer } = this.#dependencies.program;
+    const { peer, hasUnsafeTransactionPooling } = this.#dependencies.program;
     const address = this.#address;
     return {
       kind,
       node: names[1] ?? '',
       ...(this.#probe.problem === null ? {} : { problem: this.#probe.problem }),
       ...this.#monitor.status(),
+      ...(hasUnsafeTransactionPooling === true ? { hasUnsafeTransactionPooling } : {}),
       ...(this.#stopProblem === null ? {} : { problem: this.#stopProblem }),
       ...(peer === undefined || address === undefined ? {} : { peer: { ...peer, address } }),
     };

@@ -4,6 +4,7 @@
  * pause.
  */
 import { createHash } from 'node:crypto';
+import { isIPv4 } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
   type EndpointRouteResponse,
@@ -12,12 +13,14 @@ import {
 } from '../adapters/control/peer-server';
 import { type SigningKeys } from '../adapters/control/signing';
 import { type Log } from '../adapters/log';
+import { type EndpointClient, type EndpointClients } from '../core/endpoint/clients';
 import { type ServerRoutingReport } from '../core/endpoint/route';
 import { OperatingError } from '../core/errors';
 import { describeNeighbors, type EndpointAnnouncement } from '../core/endpoint/status';
 import { type EndpointStatus } from '../core/endpoint/types';
 import { LastResult } from '../core/last-result';
 import { alignDelay } from '../adapters/align-delay';
+import { type PoolerAdmission } from './pooler-admission';
 
 /**
  * The long-poll timeout. An endpoint receives a response from each running server at least this
@@ -33,6 +36,7 @@ const DRAIN_TIMEOUT_MS = 1000;
 /** An endpoint confirms a route with its next poll, which follows within the long-poll timeout. */
 const CONFIRMATION_TIMEOUT_MS = 3000;
 const CONFIRMATION_POLL_MS = 20;
+const SURVEY_TIMEOUT_MS = 2000;
 
 const DIGESTS = new LastResult<string>();
 
@@ -50,9 +54,16 @@ export class EndpointCoordinator implements EndpointRoutingPort {
   /** The most recent request from each endpoint. */
   readonly #lastRequests = new Map<string, LastRequest>();
   readonly #waiting = new Set<() => void>();
+  /** The calls of `listClients` that are under way. */
+  readonly #surveys = new Set<{
+    asked: Set<string>;
+    lists: Map<string, readonly EndpointClient[]>;
+  }>();
   #report: () => ServerRoutingReport | null = () => null;
   #digest = '';
   #pendingStops = 0;
+  #admission: PoolerAdmission | null = null;
+  #expiry: NodeJS.Timeout | undefined;
 
   constructor(key: SigningKeys, log: Log) {
     this.key = key;
@@ -67,8 +78,12 @@ export class EndpointCoordinator implements EndpointRoutingPort {
     this.#report = report;
   }
 
+  setAdmission(admission: PoolerAdmission): void {
+    this.#admission = admission;
+  }
+
   async answer(
-    { endpoint, known, isHeld, isApplied, status }: EndpointRouteRequest,
+    { endpoint, known, isHeld, isApplied, status, clients }: EndpointRouteRequest,
     signal: AbortSignal,
   ): Promise<EndpointRouteResponse> {
     const previous = this.#lastRequests.get(endpoint);
@@ -81,15 +96,66 @@ export class EndpointCoordinator implements EndpointRoutingPort {
     // Wake `drainAndRun` only when an endpoint finishes draining, because that is the event it is
     // waiting for.
     if (isNewlyDrained) this.#wake();
-    if (known === this.#snapshot().digest) await this.#waitForChange(signal);
+    if (clients !== undefined) for (const { lists } of this.#surveys) lists.set(endpoint, clients);
+    if (known === this.#snapshot().digest && !this.#isUnasked(endpoint)) {
+      await this.#waitForChange(signal);
+    }
+    if (this.#admission !== null) await this.#admitPoolers();
     const { report, digest } = this.#snapshot();
     if (report !== null) {
       if (status == null) return { report, digest };
+      // An endpoint learns its own address from the first report, and is not admitted before that.
+      if (known === null && status.peer === undefined && report.settings.hba !== undefined) {
+        return { report: { ...report, serves: 'nothing' }, digest: `${digest}-provisional` };
+      }
       const neighbors = describeNeighbors(this.#announcements(), status.kind, report.server);
-      return { report, digest, neighbors };
+      if (!this.#isUnasked(endpoint)) return { report, digest, neighbors };
+      for (const { asked } of this.#surveys) asked.add(endpoint);
+      return { report, digest, neighbors, wantsClients: true };
     }
     const message = 'This server has not received the endpoint configuration yet.';
     throw new OperatingError('transient', 'NoEndpoint', message);
+  }
+
+  #isUnasked(endpoint: string): boolean {
+    return [...this.#surveys].some(({ asked }) => !asked.has(endpoint));
+  }
+
+  /** Asks the endpoints for their clients, whose addresses PostgreSQL does not see. */
+  async listClients(timeoutMs = SURVEY_TIMEOUT_MS): Promise<readonly EndpointClients[]> {
+    const survey = {
+      asked: new Set<string>(),
+      lists: new Map<string, readonly EndpointClient[]>(),
+    };
+    const recent = this.#recent(ENDPOINT_INACTIVITY_TIMEOUT_MS);
+    const endpoints = [...this.#lastRequests].filter(([, request]) => recent.includes(request));
+    const untilMs = performance.now() + timeoutMs;
+    this.#surveys.add(survey);
+    this.#wake();
+    while (endpoints.some(([id]) => !survey.lists.has(id)) && performance.now() < untilMs) {
+      await sleep(CONFIRMATION_POLL_MS);
+    }
+    this.#surveys.delete(survey);
+    return endpoints.flatMap(([id, { status }]) =>
+      status == null ? [] : [{ status, clients: survey.lists.get(id) ?? null }],
+    );
+  }
+
+  #poolerAddresses(): readonly string[] {
+    const all = this.#recent(STATUS_MAX_AGE_MS).flatMap(
+      ({ status }) => status?.peer?.address ?? [],
+    );
+    return [...new Set(all)].filter((each) => isIPv4(each)).toSorted();
+  }
+
+  /** Swarm can give a former endpoint's address to another container, so the addresses expire. */
+  async #admitPoolers(): Promise<void> {
+    const addresses = this.#poolerAddresses();
+    clearTimeout(this.#expiry);
+    if (addresses.length > 0) {
+      this.#expiry = setTimeout(() => void this.#admitPoolers(), STATUS_MAX_AGE_MS).unref();
+    }
+    await this.#admission?.admit(addresses, (this.#report()?.serves ?? 'nothing') !== 'nothing');
   }
 
   /** The endpoints' status. It is omitted if an endpoint is too old to send one. */
@@ -99,13 +165,16 @@ export class EndpointCoordinator implements EndpointRoutingPort {
     );
     if (hasOldEndpoint || this.#report() === null) return {};
     return {
-      endpoints: this.#announcements().map(({ kind, node, servers, problem, load }) => ({
-        kind,
-        node,
-        servers,
-        ...(problem === undefined ? {} : { problem }),
-        ...(load === undefined ? {} : { load }),
-      })),
+      endpoints: this.#announcements().map(
+        ({ kind, node, servers, problem, load, hasUnsafeTransactionPooling }) => ({
+          kind,
+          node,
+          servers,
+          ...(problem === undefined ? {} : { problem }),
+          ...(load === undefined ? {} : { load }),
+          ...(hasUnsafeTransactionPooling === true ? { hasUnsafeTransactionPooling } : {}),
+        }),
+      ),
     };
   }
 

@@ -21,6 +21,7 @@ export interface RouteReportInput {
   /** Whether endpoints can connect to `PASSWORD_LOOKUP_DATABASE`. */
   readonly hasLookupDatabase?: boolean;
   readonly isStale?: boolean;
+  readonly authority?: string | undefined;
 }
 
 /**
@@ -28,7 +29,7 @@ export interface RouteReportInput {
  * address is unknown.
  */
 export function buildRouteReport(input: RouteReportInput): ServerRoutingReport | null {
-  const { assignment, address, port, proxy } = input;
+  const { assignment, address, port, proxy, authority } = input;
   const endpoint = assignment?.settings.endpoint;
   if (assignment === null || endpoint === undefined || address === null) return null;
   const { server, term, others, task, settings } = assignment;
@@ -44,6 +45,7 @@ export function buildRouteReport(input: RouteReportInput): ServerRoutingReport |
     address,
     port,
     ...(proxy === undefined ? {} : { proxy }),
+    ...(authority === undefined ? {} : { authority }),
     servers: [server, ...others],
     database: input.hasLookupDatabase === true ? PASSWORD_LOOKUP_DATABASE : settings.database,
     settings: endpoint,

@@ -94,6 +94,8 @@ interface LocalStateValues {
   readonly loginsInData: NonNullable<Report['loginsInData']> | null;
   /** Networks from which a superuser may log in. Empty until a user requests access. */
   readonly superuserNetworks: readonly string[];
+  /** The addresses of the pooling endpoints that are in contact with this server. */
+  readonly poolerAddresses: readonly string[];
   /**
    * The result of reconciling the declared roles and databases, with the settings that were used.
    * Null before the first pass.
@@ -231,6 +233,7 @@ export class LocalState {
       isPasswordChanged: null,
       loginsInData: null,
       superuserNetworks: [],
+      poolerAddresses: [],
       declared: null,
       logical: null,
       checkpointedFor: null,

@@ -2,6 +2,9 @@
 import { randomUUID } from 'node:crypto';
 import { type Server } from 'node:http';
 import { ControlClient } from '../adapters/control/client';
+import { withLocalConnection } from '../adapters/postgres/local-connection';
+import { listClientSessions } from '../adapters/postgres/sessions';
+import { resolveClients } from '../core/endpoint/clients';
 import { createPeerServer } from '../adapters/control/peer-server';
 import { startHealthServer } from './health-server';
 import { Instance } from './instance';
@@ -88,6 +91,10 @@ function servePeers(
         ? streamDump(request, { address: machine, binDirectory: environment.binDirectory })
         : scratchRestores.requirePreview(request.preview).dump(request),
     onActivity: () => probes.inspectActivity(),
+    onClients: async () => {
+      const sessions = await withLocalConnection(machine, listClientSessions);
+      return resolveClients(sessions, await endpoints.listClients(), environment);
+    },
     findEarlierArchive: createEarlierArchiveFinder(
       environment.archiveVolume,
       () => archive.database?.systemIdentifier,

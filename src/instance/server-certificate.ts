@@ -9,6 +9,7 @@ import {
   type TlsFiles,
 } from '../adapters/tls/certificates';
 import { loadCustomCertificate } from '../adapters/tls/custom-certificate';
+import { findTrustAnchor, type TrustAnchor } from '../adapters/tls/trust-anchor';
 import { deriveEndpointKey } from '../adapters/keys';
 import { type Log } from '../adapters/log';
 import { errorMessage } from '../core/errors';
@@ -24,6 +25,8 @@ const DAY_MS = 24 * 60 * 60_000;
 const RENEW_AFTER_MS = (CERTIFICATE_VALIDITY_DAYS * DAY_MS * 2) / 3;
 /** Expiry is checked daily, because Node's timers do not support delays of several months. */
 const CHECK_INTERVAL_MS = DAY_MS;
+/** An expired certificate must not lock out the endpoints, whose clocks may be ahead. */
+const EXPIRY_MARGIN_MS = 60 * 60_000;
 
 export class ServerCertificate {
   readonly #write: (names: readonly string[]) => Promise<TlsFiles>;
@@ -34,6 +37,7 @@ export class ServerCertificate {
   #loadedNames: readonly string[] = [];
   #expiresAt: string | null = null;
   #isOffered = false;
+  #anchor: TrustAnchor | null = null;
   #problem: string | null = null;
   #worker: SupervisedWorker | null = null;
 
@@ -47,9 +51,26 @@ export class ServerCertificate {
     this.#server = server;
     this.#log = log;
     const own = join(secretsDirectory, CERTIFICATE_FILE);
-    this.#write = async (names) =>
-      (await this.#loadUserCertificate(own, directory)) ??
-      (await generateKeyAndCertificate({ cluster, secret, directory, names }));
+    this.#write = async (names) => {
+      const files =
+        (await this.#loadUserCertificate(own, directory)) ??
+        (await generateKeyAndCertificate({ cluster, secret, directory, names }));
+      this.#anchor = await findTrustAnchor(files).catch((error: unknown) => {
+        log.warn('Pooling endpoints cannot verify the TLS certificate', {
+          error: errorMessage(error),
+        });
+        return null;
+      });
+      return files;
+    };
+  }
+
+  /** The certificate with which pooling endpoints verify this server, for as long as they can. */
+  get authority(): string | undefined {
+    const anchor = this.#anchor;
+    return anchor !== null && Date.now() < anchor.untilMs - EXPIRY_MARGIN_MS
+      ? anchor.pem
+      : undefined;
   }
 
   /**
@@ -72,9 +93,13 @@ export class ServerCertificate {
     }
   }
 
-  report(): Pick<Report, 'isEncrypted' | 'certificateProblem' | 'certificateExpiresAt'> {
+  report(): Pick<
+    Report,
+    'isEncrypted' | 'isVerifiable' | 'certificateProblem' | 'certificateExpiresAt'
+  > {
     return {
       ...(this.#isOffered ? { isEncrypted: true } : {}),
+      ...(this.authority === undefined ? {} : { isVerifiable: true }),
       ...(this.#problem === null ? {} : { certificateProblem: this.#problem }),
       ...(this.#expiresAt === null ? {} : { certificateExpiresAt: this.#expiresAt }),
     };

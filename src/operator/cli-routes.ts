@@ -19,8 +19,8 @@ import {
 import { type GitPoller } from './git/poller';
 import { type Notifier } from './notifications/notifier';
 import { type OverlayMonitor } from './overlay-monitor';
-import { ACTIVITY_API_PATH } from '../adapters/control/peer-server';
-import { askInstance } from './instance-request';
+import { ACTIVITY_API_PATH, CLIENTS_API_PATH } from '../adapters/control/peer-server';
+import { askInstance, type InstanceRequest } from './instance-request';
 
 /** Login details for a database role. `owner` is the login name. */
 export interface DatabaseCredentials {
@@ -55,7 +55,14 @@ export const createCliRoutes = (
   {
     method: 'GET',
     path: '/v1/clusters/:cluster/activity/:server',
-    handle: ({ cluster = '', server = '' }) => readActivity(operator, keyring, { cluster, server }),
+    handle: ({ cluster = '', server = '' }) =>
+      readSessions(operator, keyring, { cluster, server, path: ACTIVITY_API_PATH }),
+  },
+  {
+    method: 'GET',
+    path: '/v1/clusters/:cluster/clients/:server',
+    handle: ({ cluster = '', server = '' }) =>
+      readSessions(operator, keyring, { cluster, server, path: CLIENTS_API_PATH }),
   },
   {
     method: 'GET',
@@ -192,10 +199,10 @@ function roleCredentials(
 /** Shorter than the timeout with which a follower forwards the request. */
 const ACTIVITY_TIMEOUT_MS = 3_500;
 
-async function readActivity(
+async function readSessions(
   operator: Operator,
   keyring: Keyring,
-  { cluster, server }: { readonly cluster: string; readonly server: string },
+  { cluster, server, path }: Pick<InstanceRequest, 'cluster' | 'server' | 'path'>,
 ): Promise<unknown> {
   const { uid, key } = operator.controller(cluster);
   const secrets = uid === null ? null : keyring.secrets(cluster, uid, key);
@@ -204,7 +211,7 @@ async function readActivity(
     cluster,
     server,
     control: secrets.control,
-    path: ACTIVITY_API_PATH,
+    path,
     timeoutMs: ACTIVITY_TIMEOUT_MS,
     failure: { code: 'QueryFailed', attempted: `could not read the sessions of ${server}` },
   });

@@ -40,6 +40,7 @@ import { createGitPoller } from './git/source';
 import { serveWebhook } from './git/webhook';
 import { FileEventJournal } from './journal';
 import { SharedJournal } from './shared-journal';
+import { hasBypassableRules } from '../core/endpoint/private-network';
 import { PrivateNetworkMonitor } from './private-network-monitor';
 import { listAttachedServices } from '../adapters/swarm/attached-services';
 import { Keyring } from './keyring';
@@ -219,7 +220,10 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
   const transitions: TransitionKeeper = new TransitionKeeper({ store, clock, log, statuses });
   const networks: PrivateNetworkMonitor = new PrivateNetworkMonitor({
     specs: () =>
-      operator.clusters().flatMap((name) => operator.controller(name).spec?.value.spec ?? []),
+      operator.clusters().flatMap((name) => {
+        const { view } = operator.controller(name);
+        return view !== null && hasBypassableRules(view) ? [view.spec] : [];
+      }),
     attachedTo: (network) => listAttachedServices(docker, network),
     log,
   });

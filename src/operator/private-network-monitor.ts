@@ -1,7 +1,7 @@
 /** Reports the applications that could bypass `postgres.hba`, whether or not they have a session. */
 import { type Log } from '../adapters/log';
 import { type ClusterWarning } from '../core/conditions/warnings';
-import { checkPrivateNetwork, hasBypassableRules } from '../core/doctor/private-network';
+import { describeBypassingClients } from '../core/endpoint/private-network';
 import { errorMessage } from '../core/errors';
 import { networkName } from '../core/names';
 import { type Spec } from '../core/spec/spec';
@@ -11,6 +11,7 @@ const CHECK_INTERVAL_MS = 10_000;
 const FAILURES_BEFORE_WARNING = 6;
 
 export interface PrivateNetworkPorts {
+  /** The clusters whose servers let clients on the private network bypass the rules. */
   readonly specs: () => readonly Spec[];
   readonly attachedTo: (network: string) => Promise<readonly string[] | null>;
   readonly log: Pick<Log, 'warn'>;
@@ -42,7 +43,7 @@ export class PrivateNetworkMonitor {
     const known = this.#warnings.get(cluster) ?? [];
     const isUnchecked =
       this.#failures >= FAILURES_BEFORE_WARNING &&
-      this.#ports.specs().some((spec) => spec.cluster === cluster && hasBypassableRules(spec));
+      this.#ports.specs().some((spec) => spec.cluster === cluster);
     if (!isUnchecked) return known;
     const message = `The operator cannot check whether applications on ${networkName(cluster)} bypass postgres.hba. Its log shows the cause.`;
     return [...known, { reason: 'PrivateNetworkUnchecked', message }];
@@ -54,15 +55,12 @@ export class PrivateNetworkMonitor {
     this.#isChecking = true;
     try {
       const warnings = new Map<string, readonly ClusterWarning[]>();
-      for (const spec of this.#ports.specs().filter(hasBypassableRules)) {
+      for (const spec of this.#ports.specs()) {
         const attached = await this.#ports.attachedTo(networkName(spec.cluster));
-        warnings.set(
-          spec.cluster,
-          checkPrivateNetwork(spec, attached ?? []).map(({ code, what, remedy }) => ({
-            reason: code,
-            message: `${what} ${remedy}`,
-          })),
-        );
+        const message = describeBypassingClients(spec, attached ?? []);
+        if (message !== null) {
+          warnings.set(spec.cluster, [{ reason: 'PrivateNetworkShared', message }]);
+        }
       }
       this.#warnings = warnings;
       this.#failures = 0;

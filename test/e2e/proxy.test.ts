@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { Client } from 'pg';
 import { eventually } from '../support/eventually';
 import { queryOnce, whileClientsWrite } from './clients-writing';
 import { Deployment } from './deployment';
@@ -15,7 +16,7 @@ describe('a transparent endpoint', function () {
   let deployment: Deployment;
   let uri: string;
 
-  async function declare({ primary = 'pg1', pooling = 'none', hba = [ADMIT_ALL] }) {
+  function writeFile({ primary = 'pg1', pooling = 'none', hba = [ADMIT_ALL] }): string {
     const rules = JSON.stringify(hba);
     const text = `${PAIR.replace(/^( {2}primary: ).*$/m, `$1${primary}`).replace(
       /^ {2}postgres:.*\n( {4}.*\n)*/m,
@@ -23,13 +24,25 @@ describe('a transparent endpoint', function () {
     )}  endpoint: { pooling: ${pooling}, readOnlyPort: 6433 }
   replication: { synchronous: { number: 1 } }
 `;
-    await deployment.mustPgswarm(
-      'apply',
-      '-f',
-      deployment.directFile('p.yaml', text),
-      '--wait=400',
-    );
-    await deployment.ready(CLUSTER, primary);
+    return deployment.directFile('p.yaml', text);
+  }
+
+  async function declare(changes: Parameters<typeof writeFile>[0]): Promise<void> {
+    await deployment.mustPgswarm('apply', '-f', writeFile(changes), '--wait=400');
+    await deployment.ready(CLUSTER, changes.primary ?? 'pg1');
+  }
+
+  async function expectPlanToNameSession(pooling: string): Promise<void> {
+    const client = new Client({ connectionString: uri });
+    await client.connect();
+    try {
+      const file = writeFile({ pooling, hba: ['host all all 192.0.2.0/24 scram-sha-256'] });
+      expect((await deployment.mustPgswarm('plan', '-f', file)).replaceAll(/\s+/g, ' ')).to.include(
+        `will lock out 1 session of role "app" in database "app" from ${deployment.addressForNodes()} (through an endpoint`,
+      );
+    } finally {
+      await client.end();
+    }
   }
 
   /** PgBouncer refuses this startup option. */
@@ -54,6 +67,20 @@ describe('a transparent endpoint', function () {
 
   after(async () => await deployment.clear());
 
+  it("exempts only PgBouncer's own addresses from the rules", async () => {
+    await declare({
+      pooling: 'session',
+      hba: [`host all all ${deployment.addressForNodes()}/32 scram-sha-256`],
+    });
+    expect(await queryOnce(uri, 'select 1 as one')).to.deep.equal([{ one: 1 }]);
+    const direct = ['psql', '--no-password', '-h', 'pg1', '-U', 'app', 'app'];
+    const { node, id } = (await deployment.containers(`pgswarm-${CLUSTER}-pg2`))[0]!;
+    const { stderr } = await deployment.lab.exec(node, ['docker', 'exec', id, ...direct]);
+    expect(stderr).to.include('pg_hba.conf');
+    await expectPlanToNameSession('session');
+    await declare({ pooling: 'session' });
+  });
+
   it('replaces PgBouncer while clients write', async () => {
     const writers = { cluster: CLUSTER, uri, table: 'adopting', count: 4 };
     await whileClientsWrite(deployment, writers, async () => {
@@ -72,6 +99,7 @@ describe('a transparent endpoint', function () {
   });
 
   it("applies address rules to the client's own address", async () => {
+    await expectPlanToNameSession('none');
     await declare({ hba: [`host all all ${deployment.addressForNodes()}/32 reject`, ADMIT_ALL] });
     const outcome = await searchPath().then(() => 'admitted', String);
     expect(outcome).to.match(/ECONNRESET|terminated unexpectedly/);

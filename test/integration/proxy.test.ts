@@ -99,6 +99,17 @@ describe('a transparent endpoint', () => {
     for (const each of servers) await each.remove();
   });
 
+  it('tells which client is behind each of its connections', async () => {
+    await proxy.route({ kind: 'open', to: [pg1] });
+    const expected = [];
+    for (const address of ['127.0.0.5', '127.0.0.6']) {
+      const sql = "select host(inet_client_addr()) || ':' || inet_client_port() as via";
+      const { rows } = await (await open(address)).query<{ via: string }>(sql);
+      expected.push({ address, via: rows[0]!.via });
+    }
+    expect(await proxy.listClients()).to.have.deep.members(expected);
+  });
+
   it('makes new connections wait until there is a primary', async () => {
     const early = open();
     await proxy.route({ kind: 'held', because: 'test' });

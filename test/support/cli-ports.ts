@@ -169,6 +169,7 @@ export function portsOf(world: World, output: CliOutput): CliPorts {
       nextRootKey: silent,
       git: () => Promise.resolve(null),
       activity: () => Promise.resolve({ states: {}, transactionsPerSecond: null, sessions: [] }),
+      clients: () => Promise.resolve({ groups: [], unread: [] }),
       overlayFaults: () => Promise.resolve([]),
       testNotifications: () => Promise.resolve([]),
       version: () => (situation === null ? silent() : Promise.resolve(version())),

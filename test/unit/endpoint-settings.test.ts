@@ -98,7 +98,7 @@ describe('pg_hba.conf with endpoints', () => {
   const linesOf = (text: string): readonly string[] =>
     text.split('\n').map((line) => line.replaceAll(/\s+/g, ' ').trim());
 
-  it("admits connections from the cluster's network only if an endpoint is configured", () => {
+  it("admits password lookups, but no client, from the cluster's network", () => {
     const endpoint = { pooling: 'session', clientsMax: 10, connectionsMax: 5 } as const;
     const plain = linesOf(renderHba(settings));
     const more = linesOf(renderHba({ ...settings, endpoint })).filter(
@@ -108,7 +108,6 @@ describe('pg_hba.conf with endpoints', () => {
       'host postgres +pgswarm_endpoint 10.0.200.0/24 scram-sha-256',
       'host app +pgswarm_endpoint 10.0.200.0/24 scram-sha-256',
       'host all +pgswarm_endpoint all reject',
-      'host all all 10.0.200.0/24 scram-sha-256',
     ]);
   });
 });

@@ -10,6 +10,7 @@ import {
   type EndpointRoute,
   type ServerRoutingReport,
 } from '../../src/core/endpoint/route';
+import { hasUnsafeTransactionPooling } from '../../src/core/endpoint/pgbouncer';
 import { type EndpointAnnouncement } from '../../src/core/endpoint/status';
 import { type EndpointStatus } from '../../src/core/endpoint/types';
 import { collectClusterSamples } from '../../src/core/metrics/cluster';
@@ -209,8 +210,8 @@ describe('endpoint status', () => {
 });
 
 describe('a pooler that does not verify the servers', () => {
-  const isReported = (changes: Partial<Spec>): boolean => {
-    const situation = withSpec(running(), changes);
+  const isReported = (changes: Partial<Spec>, servers = running()): boolean => {
+    const situation = withSpec(servers, changes);
     return collectWarnings(buildClusterView(situation, situation.state!)).some(
       ({ reason }) => reason === 'ServersNotAuthenticated',
     );
@@ -229,5 +230,31 @@ describe('a pooler that does not verify the servers', () => {
     expect(isReported({ tls, endpoint: { ...endpoint, pooling: 'none' } })).to.equal(false);
     expect(isReported({ tls, endpoint, network })).to.equal(false);
     expect(isReported({ endpoint })).to.equal(false);
+    const one = withReport(running(), 'pg1', { isVerifiable: true });
+    expect(isReported({ tls, endpoint }, one)).to.equal(true);
+    expect(isReported({ tls, endpoint }, withReport(one, 'pg2', { isVerifiable: true }))).to.equal(
+      false,
+    );
   });
+});
+
+describe('transaction pooling', () => {
+  for (const [version, pooling, expected] of [
+    ['1.24.2', 'transaction', true],
+    ['1.26.1', 'transaction', true],
+    ['1.26.1', 'session', false],
+    ['1.26.2', 'transaction', false],
+    ['1.27.0', 'transaction', false],
+  ] as const) {
+    it(`is ${expected ? '' : 'not '}reported for ${pooling} pooling with PgBouncer ${version}`, () => {
+      const flag = hasUnsafeTransactionPooling(`PgBouncer ${version}\nlibevent 2.1.12`)
+        ? ({ hasUnsafeTransactionPooling: true } as const)
+        : {};
+      const endpoints = [{ kind: 'rw' as const, node: 'n1', servers: ['pg1'], ...flag }];
+      const endpoint = { pooling, port: 6432, readOnlyPort: null, clientsMax: 100 };
+      const situation = withReport(withSpec(running(), { endpoint }), 'pg1', { endpoints });
+      const warnings = collectWarnings(buildClusterView(situation, situation.state!));
+      expect(warnings.some(({ reason }) => reason === 'PoolerVulnerable')).to.equal(expected);
+    });
+  }
 });

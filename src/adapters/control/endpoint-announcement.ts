@@ -3,6 +3,7 @@
  * endpoints' configuration, so a malformed status must not be passed on.
  */
 import { isIP } from 'node:net';
+import { type EndpointClient } from '../../core/endpoint/clients';
 import { type EndpointAnnouncement } from '../../core/endpoint/status';
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -22,6 +23,13 @@ export function parseEndpointAnnouncement(value: unknown): EndpointAnnouncement 
     (peer === undefined || isPeer(peer));
   return isValid ? (value as EndpointAnnouncement) : null;
 }
+
+export const isEndpointClientList = (value: unknown): value is readonly EndpointClient[] =>
+  Array.isArray(value) &&
+  value.every((each: Fields | null) => {
+    const { address, via, role, database, count } = each ?? {};
+    return isText(address) && (isText(via) || (isText(role) && isText(database) && isCount(count)));
+  });
 
 function isLoad(value: unknown): boolean {
   const {

@@ -13,6 +13,7 @@ import { type Server } from 'node:http';
 import { type Readable } from 'node:stream';
 import { compactHistories } from '../../core/archive/compact-histories';
 import { type FileListScope, type BackupFileList } from '../../core/backup/file-list';
+import { type EndpointClient, type ServerClients } from '../../core/endpoint/clients';
 import { type ServerRoutingReport } from '../../core/endpoint/route';
 import { OperatingError } from '../../core/errors';
 import {
@@ -37,7 +38,7 @@ import {
 import { type SigningKeys } from './signing';
 import { createSignedServer, type AuthenticatedRequest } from './signed-server';
 import { type EndpointAnnouncement, type EndpointNeighbors } from '../../core/endpoint/status';
-import { parseEndpointAnnouncement } from './endpoint-announcement';
+import { isEndpointClientList, parseEndpointAnnouncement } from './endpoint-announcement';
 import { isLsn } from '../../core/postgres/lsn';
 import { type StreamedDumpRequest } from '../../core/backup/streamed-dump';
 
@@ -51,6 +52,7 @@ export const UPGRADE_BUNDLE_API_PATH = '/v1/upgrade-bundle';
 export const SUPERUSER_API_PATH = '/v1/superuser';
 export const DUMP_API_PATH = '/v1/dump';
 export const ACTIVITY_API_PATH = '/v1/activity';
+export const CLIENTS_API_PATH = '/v1/clients';
 /**
  * The HTTP status returned when a request reaches the wrong server. This can happen after an IP
  * address is reassigned.
@@ -84,6 +86,8 @@ export interface PeerServerPorts {
   readonly onDump?: (request: StreamedDumpRequest) => Readable;
   /** Reads the current sessions for `pgswarm top`. */
   readonly onActivity?: () => Promise<ServerActivity>;
+  /** Lists the clients for `pgswarm plan`, including those of the endpoints. */
+  readonly onClients?: () => Promise<ServerClients>;
   /** Opens the bundle of a major upgrade's attempt, or returns null if there is none. */
   readonly openUpgradeBundle?: (id: string) => Promise<FileResponse['content'] | null>;
   /** Handles routing requests from endpoints. If omitted, those requests are rejected. */
@@ -114,6 +118,8 @@ export interface EndpointRouteRequest {
   readonly isApplied?: boolean;
   /** Absent if the endpoint predates 0.3.0, and null if it is malformed. */
   readonly status?: EndpointAnnouncement | null;
+  /** Sent once after a response with `wantsClients`. */
+  readonly clients?: readonly EndpointClient[];
 }
 
 export interface EndpointRouteResponse {
@@ -121,6 +127,7 @@ export interface EndpointRouteResponse {
   readonly report: ServerRoutingReport;
   /** Present if the request had a status. Changes do not affect `digest`. */
   readonly neighbors?: EndpointNeighbors;
+  readonly wantsClients?: true;
 }
 
 /** The identity under which an endpoint signs its requests. */
@@ -208,13 +215,14 @@ async function handleEndpointRequest(
     );
   }
   const endpoint = requireStringField(payload, 'endpoint');
-  const { status } = payload;
+  const { status, clients } = payload;
   const routeRequest = {
     endpoint,
     known: isString(known) ? known : null,
     isHeld: isHeld === true,
     ...(isApplied === false ? { isApplied } : {}),
     ...(status === undefined ? {} : { status: parseEndpointAnnouncement(status) }),
+    ...(isEndpointClientList(clients) ? { clients } : {}),
   };
   return jsonResponse(await endpoints.answer(routeRequest, signal));
 }
@@ -246,6 +254,7 @@ async function routePeerRequest(
     onPromise,
     onSuperuser,
     onActivity,
+    onClients,
     onDump,
     openUpgradeBundle,
     archive,
@@ -280,6 +289,8 @@ async function routePeerRequest(
       return serveDump(onDump, payload['dump'] as StreamedDumpRequest);
     case ACTIVITY_API_PATH:
       return jsonResponse((await onActivity?.()) ?? null);
+    case CLIENTS_API_PATH:
+      return jsonResponse((await onClients?.()) ?? null);
     case SUPERUSER_API_PATH:
       return jsonResponse({
         id: await onSuperuser?.({

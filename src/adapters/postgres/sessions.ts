@@ -1,4 +1,5 @@
 /** Lists the oldest transactions and the sessions that block others. */
+import { type ClientSession } from '../../core/endpoint/clients';
 import { type ServerActivity } from '../../core/protocol';
 import { queryOne } from './activity';
 import { type LocalConnection } from './local-connection';
@@ -55,3 +56,15 @@ export async function listSessions(
   if (row === undefined) throw new Error('the query for the sessions returned no rows');
   return row;
 }
+
+/** Lists the sessions to which `postgres.hba` applies. */
+export const listClientSessions = async (
+  connection: LocalConnection,
+): Promise<readonly ClientSession[]> =>
+  await connection.query<ClientSession>(
+    `select usename as role, datname as database, host(client_addr) as address, client_port as port,
+            ssl as "isEncrypted"
+       from pg_stat_activity join pg_stat_ssl using (pid)
+      where client_addr is not null and datname is not null and not starts_with(usename, 'pgswarm_')`,
+    { timeoutMs: 1000 },
+  );

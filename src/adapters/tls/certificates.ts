@@ -212,5 +212,5 @@ async function writeSecret(path: string, text: string | Buffer): Promise<void> {
   await writeFile(path, text, { mode: 0o600 });
 }
 
-const openssl = (...args: readonly string[]): Promise<string> =>
+export const openssl = (...args: readonly string[]): Promise<string> =>
   runProgram('openssl', args, { binDirectory: '' });

@@ -3,9 +3,7 @@ import { version } from '../../adapters/version';
 import { runDoctorChecks } from '../../core/doctor/diagnose';
 import { type DiagnosticResults, type OperatorDiagnostics } from '../../core/doctor/diagnostics';
 import { SEVERITIES, type DoctorFinding, type Severity } from '../../core/doctor/finding';
-import { checkPrivateNetwork, hasBypassableRules } from '../../core/doctor/private-network';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { networkName } from '../../core/names';
 import { listCurrentDefaultLines } from '../../core/spec/former-defaults';
 import { listClusterNames, readSpec, readState } from '../cluster';
 import { EXIT_SUCCESS, EXIT_FAILURE, type ExitCode } from '../exit';
@@ -31,24 +29,11 @@ export async function run(ports: CliPorts, options: DoctorOptions): Promise<Exit
   const poll = hasOperator ? await findLastGitPoll(ports) : null;
   const findings = [
     ...runDoctorChecks(results),
-    ...(await checkPrivateNetworks(ports.connect(), results)),
     ...(poll === null ? [] : [diagnoseGitPoll(poll)]),
   ].toSorted((a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity));
   if (options.output !== undefined) output.print(serializeOutput(findings, options.output));
   else output.print(formatDoctorFindings(findings, output));
   return findings.some(({ severity }) => severity === 'error') ? EXIT_FAILURE : EXIT_SUCCESS;
-}
-
-async function checkPrivateNetworks(
-  access: SwarmConnection,
-  { clusters }: DiagnosticResults,
-): Promise<readonly DoctorFinding[]> {
-  const findings: DoctorFinding[] = [];
-  for (const spec of 'value' in clusters ? clusters.value.filter(hasBypassableRules) : []) {
-    const attached = await access.attachedTo(networkName(spec.cluster));
-    findings.push(...checkPrivateNetwork(spec, attached ?? []));
-  }
-  return findings;
 }
 
 export async function collectDiagnostics(access: SwarmConnection): Promise<DiagnosticResults> {

@@ -10,6 +10,8 @@ import {
   adoptDefaultDurability,
   hasFormerDefault,
 } from '../../core/replication/default-durability';
+import { requireConfirmation } from '../confirm';
+import { findBypassingClients } from '../lockouts';
 import { isOperatorNewer } from '../operator-support';
 import { type CliPorts } from '../ports';
 import { assertImagePostgresVersion } from '../image-version';
@@ -26,6 +28,7 @@ export interface UpgradeServersOptions {
   /** The image to upgrade to. Defaults to the operator's image. */
   readonly image?: string;
   readonly wait: number;
+  readonly yes?: boolean;
 }
 
 export async function run(
@@ -49,6 +52,10 @@ export async function run(
     );
   }
   await assertImagePostgresVersion(ports, image, view.spec);
+  const warning = await findBypassingClients(ports, view, view.spec);
+  if (warning !== null && options.yes !== true) {
+    await requireConfirmation(ports, { warning, expectedInput: cluster });
+  }
   await adoptDefault(ports, view);
   const before = currentServerImage(view);
   if (

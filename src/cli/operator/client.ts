@@ -3,6 +3,7 @@
  * forwards requests to the leader. The socket is reached through `docker exec`, which restricts
  * access to users of a manager's Docker daemon.
  */
+import { type ServerClients } from '../../core/endpoint/clients';
 import { existsSync } from 'node:fs';
 import { request, type IncomingMessage } from 'node:http';
 import { connect } from 'node:net';
@@ -64,6 +65,10 @@ export function createOperatorClient(tunnel: Tunnel): OperatorClient {
       (await get(
         `/v1/clusters/${encodeURIComponent(name)}/activity/${encodeURIComponent(server)}`,
       )) as ServerActivity,
+    clients: async (name, server) =>
+      (await get(
+        `/v1/clusters/${encodeURIComponent(name)}/clients/${encodeURIComponent(server)}`,
+      )) as ServerClients,
     authority: async (name) => {
       const answer = await get(`/v1/clusters/${encodeURIComponent(name)}/authority`);
       return (answer as { readonly pem: string }).pem;

@@ -9,11 +9,12 @@ import { describeLeftoverRoles } from '../postgres/declared-messages';
 import { describeCopyHold } from '../restore/held-copy';
 import { describeDisabledSubscription } from '../restore/inherited-subscriptions';
 import { describeOutdatedRecoveryFile } from '../recovery/freshness';
-import { listEndpointWarnings } from '../endpoint/health';
+import { checkPoolerVersion, listEndpointWarnings } from '../endpoint/health';
 import { describeUnavailableFailover } from '../failover/readiness';
 import { describeFormerDefault } from '../replication/default-durability';
 import { describePendingRetention } from '../retention/active-policy';
 import { type PostgresCluster } from '../spec/generated';
+import { PROTOCOL_0_6_0 } from '../protocol';
 import { type Reason } from '../reasons';
 
 export interface ClusterWarning {
@@ -27,17 +28,21 @@ const MD5_PASSWORDS: ClusterWarning = {
     'Roles can log in with MD5 passwords, whose hashes work in place of the password. Set those passwords again, and remove postgres.allowMd5Passwords.',
 };
 
-const POOLER_WARNING: ClusterWarning = {
-  reason: 'ServersNotAuthenticated',
-  message:
-    "TLS is required, but PgBouncer does not verify the servers' certificates. Set endpoint.pooling to none, or use network.encrypted.",
-};
-
-const isPoolerUnauthenticated = ({ tls, endpoint, network }: ClusterView['spec']): boolean =>
-  tls?.mode === 'required' &&
-  endpoint !== undefined &&
-  endpoint.pooling !== 'none' &&
-  network.encrypted !== true;
+function checkServerVerification({ spec, servers }: ClusterView): readonly ClusterWarning[] {
+  const { cluster, tls, endpoint, network } = spec;
+  const isExpected = tls?.mode === 'required' || tls?.secret !== undefined;
+  if (!isExpected || (endpoint?.pooling ?? 'none') === 'none' || network.encrypted === true) {
+    return [];
+  }
+  const server = servers.find(({ report }) => report !== null && report.isVerifiable !== true);
+  if (server === undefined) return [];
+  const remedy =
+    (server.report?.protocol ?? 1) < PROTOCOL_0_6_0
+      ? `Run: pgswarm upgrade ${cluster}`
+      : "The certificate must be valid, and tls.secret must include the issuer's certificate.";
+  const message = `PgBouncer cannot verify the certificate of ${server.name}. ${remedy}`;
+  return [{ reason: 'ServersNotAuthenticated', message }];
+}
 
 export function collectWarnings(view: ClusterView): readonly ClusterWarning[] {
   const { state, situation, spec } = view;
@@ -59,7 +64,8 @@ export function collectWarnings(view: ClusterView): readonly ClusterWarning[] {
     ...checkDataDisks(view),
     ...(outdated === null ? [] : [{ reason: 'RecoveryFileOutdated' as const, message: outdated }]),
     ...listEndpointWarnings(view),
-    ...(isPoolerUnauthenticated(spec) ? [POOLER_WARNING] : []),
+    ...checkPoolerVersion(view),
+    ...checkServerVerification(view),
     ...(quorum === null ? [] : [{ reason: 'TooFewManagers' as const, message: quorum.message }]),
   ];
 }

@@ -67,6 +67,15 @@ export function listEndpointWarnings(view: ClusterView): readonly Finding[] {
   return messages.length === 0 ? [] : [{ reason: 'ClientsWaiting', message: messages.join(' ') }];
 }
 
+export function checkPoolerVersion(view: ClusterView): readonly Finding[] {
+  const affected = listEndpointStatuses(view)?.find(
+    (each) => each.hasUnsafeTransactionPooling === true,
+  );
+  if (affected === undefined || view.spec.endpoint?.pooling !== 'transaction') return [];
+  const message = `PgBouncer at ${describeEndpoint(affected)} is older than 1.26.2, so a client can run SQL as a different user (CVE-2026-145683). Rebuild the image, or set endpoint.pooling to session or none.`;
+  return [{ reason: 'PoolerVulnerable', message }];
+}
+
 /** Twice the time after which the warning appears, so that a short burst is only a warning. */
 const POOL_WAIT_MAX_MS = 2 * ENDPOINT_GRACE_MS;
 

@@ -120,6 +120,9 @@ export function renderPgBouncerConfig(
     server_idle_timeout: IDLE_TIMEOUT_S,
     max_prepared_statements: PREPARED_MAX,
     ...tlsSettings(files, settings?.isTlsRequired === true),
+    ...(to[0]?.authority === undefined
+      ? { server_tls_sslmode: 'prefer' }
+      : { server_tls_sslmode: 'verify-ca', server_tls_ca_file: serverAuthorityFile(files) }),
     // JDBC always sends this parameter. It is safe to ignore, because PostgreSQL's default has the
     // same effect.
     ignore_startup_parameters: 'extra_float_digits',
@@ -147,6 +150,10 @@ export function renderPgBouncerConfig(
     '',
   ].join('\n');
 }
+
+/** PgBouncer reads this file for each new connection, so replacing it needs no reload. */
+export const serverAuthorityFile = ({ directory }: PoolerFiles): string =>
+  `${directory}/server-ca.crt`;
 
 const KEEP_TLS = 'keep_loaded_settings';
 
@@ -229,4 +236,11 @@ const defaultLimit = ({ databases }: PoolerLimits): number =>
 export function parsePgBouncerVersion(text: string): readonly [major: number, minor: number] {
   const [, major, minor] = /PgBouncer (\d+)\.(\d+)/i.exec(text) ?? [];
   return [Number(major ?? 1), Number(minor ?? 0)];
+}
+
+/** Whether the output of `pgbouncer --version` names a release before 1.26.2 (CVE-2026-145683). */
+export function hasUnsafeTransactionPooling(text: string): boolean {
+  const version = parsePgBouncerVersion(text);
+  const patch = Number(/PgBouncer \d+\.\d+\.(\d+)/i.exec(text)?.[1] ?? 0);
+  return !isVersionAtLeast(version, patch >= 2 ? [1, 26] : [1, 27]);
 }

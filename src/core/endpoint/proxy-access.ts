@@ -6,6 +6,7 @@
  */
 import { quoteForMessage } from '../spec/findings';
 import { containsSubnet, formatSubnet, type Subnet } from '../spec/subnet';
+import { parseRange } from '../postgres/hba-address';
 import { methodOf, parseHbaLine, sourceOf, type HbaLine } from '../postgres/hba-line';
 import { type ProxiedHbaRule, type ProxyAccess } from './types';
 
@@ -114,15 +115,3 @@ const withoutAddress = (line: HbaLine): ProxiedHbaRule => ({
   users: sourceOf(line.users),
   method: [methodOf(line), ...line.method.slice(1).map(sourceOf)].join(' '),
 });
-
-/** Parses a normalized IPv4 range. Returns null for a host name or a netmask with gaps. */
-function parseRange(address: string | null): Subnet | null {
-  if (address === null) return null;
-  if (address === 'all') return EVERY_ADDRESS;
-  const [network = '', size = ''] = address.split(/[/ ]/);
-  const prefix = size.includes('.') ? 32 - Math.log2(2 ** 32 - toNumber(size)) : Number(size);
-  return Number.isInteger(prefix) ? { first: toNumber(network), prefix } : null;
-}
-
-const toNumber = (address: string): number =>
-  address.split('.').reduce((sum, octet) => sum * 256 + Number(octet), 0);

@@ -31,6 +31,8 @@ export interface ServerRoutingReport {
   };
   /** Set by a transparent endpoint on the report of a primary that lacks `proxy`. */
   readonly isAwaitingProxyRules?: true;
+  /** The certificate that verifies the server's, in PEM format. Absent if there is none. */
+  readonly authority?: string;
   /** The names of all servers in the cluster. */
   readonly servers: readonly string[];
   /** The database used for password lookups. */

@@ -63,6 +63,8 @@ export interface EndpointStatus {
   readonly servers: readonly string[];
   /** Why the endpoint has been unable to serve clients for several seconds, if that is the case. */
   readonly problem?: string;
+  /** Set if the installed PgBouncer is affected by CVE-2026-145683. */
+  readonly hasUnsafeTransactionPooling?: true;
   /** Absent if the last measurement is stale. */
   readonly load?: EndpointLoad;
 }

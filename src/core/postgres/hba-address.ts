@@ -4,6 +4,7 @@
  * never matches. Abbreviated IPv4 addresses, IPv6 zone IDs and embedded IPv4 addresses are not
  * supported.
  */
+import { type Subnet } from '../spec/subnet';
 
 export const isIpAddress = (text: string): boolean => groupsOf(text) !== null;
 
@@ -68,3 +69,15 @@ const format = (groups: readonly number[]): string =>
   groups.length === IPV4_GROUPS
     ? groups.join('.')
     : groups.map((group) => group.toString(16)).join(':');
+
+/** Parses a normalized IPv4 range. Returns null for a host name or a netmask with gaps. */
+export function parseRange(address: string | null): Subnet | null {
+  if (address === null) return null;
+  if (address === 'all') return { first: 0, prefix: 0 };
+  const [network = '', size = '32'] = address.split(/[/ ]/);
+  const prefix = size.includes('.') ? 32 - Math.log2(2 ** 32 - toNumber(size)) : Number(size);
+  return Number.isInteger(prefix) ? { first: toNumber(network), prefix } : null;
+}
+
+const toNumber = (address: string): number =>
+  address.split('.').reduce((sum, octet) => sum * 256 + Number(octet), 0);

@@ -59,20 +59,37 @@ export function admitMd5Passwords(line: string, isAllowed: true | undefined): st
   return `${line.slice(0, method.offset)}md5${line.slice(method.offset + method.source.length)}`;
 }
 
-/**
- * Rules that admit connections from the endpoints. The user's rules are enforced by the endpoints
- * instead, because PostgreSQL does not see the original client's address.
- */
+/** Rules for PgBouncer. If the user's rules admit every password login, they admit its clients too. */
 const endpointHba = ({
   subnet,
   database,
+  endpoint,
   allowsMd5Passwords,
 }: InstanceSettings): readonly string[] => [
   hbaLine('host', PASSWORD_LOOKUP_DATABASE, `+${ENDPOINT_ROLE}`, subnet, 'scram-sha-256'),
   hbaLine('host', database, `+${ENDPOINT_ROLE}`, subnet, 'scram-sha-256'),
   hbaLine('host', 'all', `+${ENDPOINT_ROLE}`, 'all', 'reject'),
-  admitMd5Passwords(hbaLine('host', 'all', 'all', subnet, 'scram-sha-256'), allowsMd5Passwords),
+  ...(endpoint?.hba === undefined
+    ? []
+    : [`${POOLERS_HEADING}${allowsMd5Passwords === true ? 'md5' : 'scram-sha-256'}`]),
 ];
+
+const POOLERS_HEADING = '# Pooling endpoints enforce spec.postgres.hba themselves, and use ';
+const POOLER_COMMENT = '# endpoint';
+const POOLERS = new RegExp(`^(${POOLERS_HEADING}(.+)\n)(?:.* ${POOLER_COMMENT}\n)*`, 'm');
+
+/**
+ * Replaces the addresses from which a rendered file admits every password login. PgBouncer needs
+ * that, because PostgreSQL does not see the addresses of its clients.
+ */
+export const withPoolerAddresses = (hba: string, addresses: readonly string[]): string =>
+  hba.replace(POOLERS, (_, heading: string, method: string) =>
+    addresses.reduce(
+      (text, each) =>
+        `${text}${hbaLine('host', 'all', 'all', `${each}/32`, method, POOLER_COMMENT)}\n`,
+      heading,
+    ),
+  );
 
 /**
  * Rules for clients of a transparent endpoint, which has already checked their addresses. The final

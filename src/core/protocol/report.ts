@@ -156,6 +156,8 @@ export interface Report {
    * OpenSSL.
    */
   readonly isEncrypted?: true;
+  /** Set if pooling endpoints can verify the server's certificate. */
+  readonly isVerifiable?: true;
   /**
    * Why the certificate from the spec cannot be used; absent if it is in use or no certificate is
    * configured.

@@ -43,9 +43,17 @@ export const PROTOCOL_0_3_0 = 17;
 export const PROTOCOL_0_4_0 = 18;
 
 /**
- * The version that this instance manager reports. A release that adds a task or an order increments
- * it, and gets a constant like those above once a decision depends on it. Release 0.5.0 added
- * `hasSuccessor`, `reservedTimeline`, `hasAmbiguousWal`, `replacementVolume` and the
- * `revision` of the lease settings.
+ * Release 0.5.0 (version 19) added `hasSuccessor`, `reservedTimeline`, `hasAmbiguousWal`,
+ * `replacementVolume` and the `revision` of the lease settings.
+ *
+ * Release 0.6.0 added:
+ *
+ * - `postgres.hba` for clients on the private network of a cluster with an endpoint
  */
-export const PROTOCOL_VERSION = 19;
+export const PROTOCOL_0_6_0 = 20;
+
+/**
+ * The version that this instance manager reports. A release that adds a task or an order increments
+ * it, and gets a constant like those above once a decision depends on it.
+ */
+export const PROTOCOL_VERSION = 20;

@@ -8,10 +8,15 @@ import { readHotStandbyLimits } from '../../adapters/postgres/control-data';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type HotStandbyLimits } from '../../core/postgres/limits';
 import { type InstanceSettings, type PostgresReport } from '../../core/protocol';
-import { renderHba, renderRestoreInspectionHba } from '../../core/postgres/hba-file';
+import {
+  renderHba,
+  renderRestoreInspectionHba,
+  withPoolerAddresses,
+} from '../../core/postgres/hba-file';
 import { getRequiredStandbyLimits, renderSettings } from '../../core/postgres/settings';
 import { type Reason } from '../../core/reasons';
 import {
+  editHbaFile,
   hasSettingsFile,
   hasStandbySignal,
   raiseHotStandbyLimits,
@@ -225,6 +230,19 @@ export async function allowSuperuserLogins(
   await postgres.reload();
 }
 
+/** Changes only the endpoints' addresses, because the assigned rules may be refused or not yet due. */
+export async function loadPoolerAddresses({
+  environment,
+  postgres,
+  state,
+}: ActionDependencies<'environment' | 'postgres' | 'state'>): Promise<void> {
+  const directory = dataDirectory(environment.dataVolume);
+  const edit = (text: string): string => withPoolerAddresses(text, state.values.poolerAddresses);
+  await hbaUpdates.run(directory, async () => {
+    if (await editHbaFile(directory, edit)) await postgres.reload({ isReported: false });
+  });
+}
+
 /** Renders `pg_hba.conf` for the current assignment. */
 export async function renderAssignedHba({
   environment,
@@ -232,7 +250,9 @@ export async function renderAssignedHba({
 }: ActionDependencies<'environment' | 'state'>): Promise<string> {
   const settings = getAssignedSettings(state);
   if (settings.isIsolated !== true) {
-    return renderHba(settings, state.values.superuserNetworks, environment.proxySubnet);
+    const { superuserNetworks, poolerAddresses } = state.values;
+    const text = renderHba(settings, superuserNetworks, environment.proxySubnet);
+    return withPoolerAddresses(text, poolerAddresses);
   }
   return renderRestoreInspectionHba(await findOperatorNetworks(environment.operators));
 }

@@ -118,6 +118,18 @@ export async function writeHbaFile(
   await removeFileDurably(kept);
 }
 
+/** Edits the installed `pg_hba.conf` in a way that needs no validation. Returns whether it changed. */
+export async function editHbaFile(
+  directory: string,
+  edit: (text: string) => string,
+): Promise<boolean> {
+  const path = join(directory, HBA_FILE);
+  const before = await readTextFileIfExists(path);
+  if (before === null || edit(before) === before) return false;
+  await writeFileDurably(path, edit(before));
+  return true;
+}
+
 /** Restores the last valid `pg_hba.conf`. Returns false if there is no saved copy. */
 export async function restorePreviousHbaFile(directory: string): Promise<boolean> {
   const kept = await readTextFileIfExists(join(directory, KEPT_HBA_FILE));

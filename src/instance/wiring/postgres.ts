@@ -16,7 +16,8 @@ import { StandbyMonitor } from '../manual-runs/standby-monitor';
 import { ParameterLimitsMonitor } from '../postgres/limits-monitor';
 import { ConsistencyPointMonitor } from '../rejoin/consistency-point';
 import { WalConsistencyMonitor } from '../postgres/wal-consistency-monitor';
-import { allowSuperuserLogins } from '../postgres/configuration';
+import { allowSuperuserLogins, loadPoolerAddresses } from '../postgres/configuration';
+import { PoolerAdmission } from '../pooler-admission';
 import { WalSummarizerController } from '../postgres/wal-summarizer';
 import { hasNoDataDirectory } from '../../core/restore/lost-volume';
 import { isVolumeRejected } from '../volume/startup';
@@ -64,6 +65,17 @@ export function wirePostgres(
   dependencies.superusers.setHbaUpdater(async () => {
     await allowSuperuserLogins({ environment, postgres, state });
   });
+  dependencies.endpoints.setAdmission(
+    new PoolerAdmission({
+      remember: (poolerAddresses) => {
+        if (poolerAddresses.join() !== state.values.poolerAddresses.join()) {
+          state.set({ poolerAddresses });
+        }
+      },
+      load: async () => await loadPoolerAddresses({ environment, postgres, state }),
+      log,
+    }),
+  );
   reportRoutes(dependencies, postgres, state);
   const diskSpace = new DiskSpaceMonitor({
     volume: environment.dataVolume,
@@ -122,7 +134,7 @@ function createPostgres(
 
 /** Provides the reports from which the endpoints select their routes. */
 function reportRoutes(
-  { environment, machine, endpoints, ownAddress }: Dependencies,
+  { environment, machine, endpoints, ownAddress, certificate }: Dependencies,
   postgres: LocalPostgres,
   state: LocalState,
 ): void {
@@ -144,6 +156,7 @@ function reportRoutes(
       isClientAccessDisabled: postgres.isClientAccessDisabled || isClosed,
       address: assignment === null ? null : ownAddress.getAddress(assignment.settings.subnet),
       port: machine.port,
+      authority: certificate.authority,
       isStale: isStale(postgres.report, assignment?.term, performance.now()),
       // A pg_hba.conf that an older version wrote does not admit endpoints to that database.
       hasLookupDatabase: settingsApplied !== null && postgres.details?.hasLookupDatabase === true,

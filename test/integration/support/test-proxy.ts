@@ -13,6 +13,7 @@ export const HAPROXY = '/usr/sbin/haproxy';
 export interface TestProxy {
   readonly port: number;
   route(route: EndpointRoute): Promise<void>;
+  listClients: TransparentProxy['listClients'];
   remove(): Promise<void>;
 }
 
@@ -30,6 +31,7 @@ export async function startProxy(maxClients = 100): Promise<TestProxy> {
       proxy.send(route);
       await applied;
     },
+    listClients: async () => await proxy.listClients(),
     remove: async () => {
       await proxy.end();
       rmSync(directory, { recursive: true });

@@ -387,6 +387,7 @@ export class Place {
           page: never,
           connectToPage: never,
           activity: never,
+          clients: () => Promise.reject(new Error('sessions cannot be listed in this test')),
           overlayFaults: never,
           testNotifications: never,
         },

@@ -1,20 +1,14 @@
 import { expect } from 'chai';
 import { stub } from 'sinon';
-import { checkPrivateNetwork, hasBypassableRules } from '../../src/core/doctor/private-network';
 import { applySpecDefaults } from '../../src/core/spec/defaults';
 import { PrivateNetworkMonitor } from '../../src/operator/private-network-monitor';
 import { document } from '../support/documents';
 
-describe("the doctor's check of a private network", () => {
+describe('the check of a private network', () => {
   const postgres = { version: 17 as const, hba: ['host app app 10.1.0.0/16 scram-sha-256'] };
   const endpoint = { port: 6432 };
   const specOf = (changes: Parameters<typeof document>[0]) =>
     applySpecDefaults(document(changes), '10.0.200.0/24');
-
-  it('applies only if an endpoint enforces restrictive rules', () => {
-    const specs = [{ postgres, endpoint }, { postgres, endpoint: false }, { endpoint }].map(specOf);
-    expect(specs.map(hasBypassableRules)).to.deep.equal([true, false, false]);
-  });
 
   it('is repeated by the operator, which keeps its warning while Docker fails', async () => {
     const [attachedTo, warn] = [stub().resolves(['shop_web']), stub()];
@@ -27,7 +21,7 @@ describe("the doctor's check of a private network", () => {
         .map(({ message }) => message)
         .join();
     };
-    expect(await check()).to.include('bypass postgres.hba: shop_web. Attach them to');
+    expect(await check()).to.include('bypass postgres.hba: shop_web.');
     expect(monitor.warnings('other')).to.deep.equal([]);
     attachedTo.rejects(new Error('timeout'));
     expect(await check()).to.include('shop_web');
@@ -49,14 +43,5 @@ describe("the doctor's check of a private network", () => {
     expect(monitor.warnings('other')).to.deep.equal([]);
     attachedTo.resolves([]);
     expect(await reasonsAfter(1)).to.deep.equal([]);
-  });
-
-  it('names the services that bypass the rules', () => {
-    const spec = specOf({ postgres, endpoint });
-    expect(checkPrivateNetwork(spec, [])).to.deep.equal([]);
-    expect(checkPrivateNetwork(spec, ['shop_web'])[0]).to.include({
-      severity: 'warning',
-      what: 'Applications on pgswarm-orders bypass postgres.hba: shop_web.',
-    });
   });
 });

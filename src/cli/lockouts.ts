@@ -1,0 +1,80 @@
+/** Finds the clients that a change would lock out. */
+import { withLoginRules } from '../core/assignment';
+import { type ClientGroup } from '../core/endpoint/clients';
+import { describeBypassingClients, hasBypassableRules } from '../core/endpoint/private-network';
+import { errorMessage } from '../core/errors';
+import { networkName } from '../core/names';
+import { judgeLogin } from '../core/postgres/hba-admission';
+import { describeLockouts, listClientRules } from '../core/postgres/lockouts';
+import { type ClusterView } from '../core/situation';
+import { type SpecChangeImpact } from '../core/spec/change-impacts';
+import { type Spec } from '../core/spec/spec';
+import { loadCluster, readState } from './cluster';
+import { retryDuringElection } from './election';
+import { type CliPorts } from './ports';
+
+const ANY_LOGIN = { role: null, database: null, address: null, isEncrypted: null };
+
+export async function forecastLockouts(
+  ports: CliPorts,
+  before: Spec,
+  after: Spec,
+): Promise<readonly SpecChangeImpact[]> {
+  const texts = [
+    ...(await describeRejectedSessions(ports, before, after)),
+    ...(await describeEndOfBypass(ports, before, after)),
+  ];
+  return texts.map((text) => ({ isFinal: false, text }));
+}
+
+async function describeRejectedSessions(
+  ports: CliPorts,
+  before: Spec,
+  after: Spec,
+): Promise<readonly string[]> {
+  const rules = listClientRules(after);
+  const isSame = rules.join('\n') === listClientRules(before).join('\n');
+  if (isSame || judgeLogin(rules, ANY_LOGIN) === 'admitted') return [];
+  const { operator, store } = ports.connect();
+  const state = await retryDuringElection(ports, () => readState(store, before.cluster));
+  if (state?.value.systemIdentifier == null) return [];
+  const clients: ClientGroup[] = [];
+  const unread = new Set<string>();
+  await Promise.all(
+    before.servers.map(async ({ name }) => {
+      try {
+        const found = await operator.clients(before.cluster, name);
+        clients.push(...found.groups);
+        for (const endpoint of found.unread) unread.add(`${endpoint} (no answer)`);
+      } catch (error) {
+        unread.add(`${name} (${errorMessage(error)})`);
+      }
+    }),
+  );
+  const lockouts = describeLockouts(withLoginRules(after, state.value), clients);
+  if (unread.size === 0) return lockouts;
+  const places = [...unread].toSorted().join(', ');
+  return [...lockouts, `it is unknown whether this change locks out the clients of ${places}`];
+}
+
+async function describeEndOfBypass(
+  ports: CliPorts,
+  before: Spec,
+  after: Spec,
+): Promise<readonly string[]> {
+  if (before.image === after.image || before.endpoint === undefined) return [];
+  const { view } = await retryDuringElection(ports, () => loadCluster(ports, before.cluster));
+  const text = await findBypassingClients(ports, view, after);
+  return text === null ? [] : [text];
+}
+
+/** Describes the applications that `spec` may lock out once the servers run a current image. */
+export async function findBypassingClients(
+  ports: CliPorts,
+  view: ClusterView,
+  spec: Spec,
+): Promise<string | null> {
+  if (!hasBypassableRules({ ...view, spec })) return null;
+  const attached = await ports.connect().attachedTo(networkName(spec.cluster));
+  return describeBypassingClients(spec, attached ?? []);
+}
