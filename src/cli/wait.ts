@@ -208,8 +208,9 @@ export async function waitUntilReady(
         findMissing(known) === null,
       refused: (known) => {
         const [{ status }, missing] = [known, findMissing(known)];
-        if (missing?.hasFailed === true)
-          {return { reason: 'BackupFailed', message: missing.message };}
+        if (missing?.hasFailed === true) {
+          return { reason: 'BackupFailed', message: missing.message };
+        }
         const blocking = findBlockingCondition(status);
         // After an edit, the refusal may still be that of the previous file.
         if (blocking?.reason === 'RestoreRefused' && generation === 1) return blocking;
@@ -220,8 +221,9 @@ export async function waitUntilReady(
       ports.output.print(line);
     }
     for (const { reason, message } of status.warnings ?? []) {
-      if (reason === 'CopyHeld' || reason === 'SubscriptionDisabled')
-        {ports.output.note(`warning: ${message}`);}
+      if (reason === 'CopyHeld' || reason === 'SubscriptionDisabled') {
+        ports.output.note(`warning: ${message}`);
+      }
     }
     if (!status.conditions.some(isAwaitingCutover)) return printReady(ports, status);
     ports.output.print(`${cluster} follows its source. To switch, run: pgswarm cutover ${cluster}`);

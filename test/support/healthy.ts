@@ -80,5 +80,6 @@ export function healthy(): ClusterSnapshot {
     backups: [BACKUP],
     contents: { collations: [], unlogged: { count: 0, names: [] }, slots: [] },
     certificateExpiresAt: '2026-03-01T00:00:00.000Z',
+    isVerifiable: true,
   });
 }

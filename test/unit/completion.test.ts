@@ -38,7 +38,7 @@ describe('completion', () => {
     ['backup orders --server ', ['pg1', 'pg2']],
     ['connect orders --role ', ['rw', 'ro']],
     ['backup orders --max-rate ', []],
-    ['archive ', ['pause', 'resume']],
+    ['archive ', ['pause', 'resume', 'expire']],
     ['archive pause ', ['ledger', 'orders']],
     ['plan -f ', 'files'],
     ['report orders --output x', 'files'],

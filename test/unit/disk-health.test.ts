@@ -14,6 +14,7 @@ import { type ClusterSnapshot } from '../../src/core/situation';
 import { buildClusterView } from '../../src/core/build-view';
 import { checkSpecValueRanges } from '../../src/core/spec/bounds';
 import { applySpecDefaults } from '../../src/core/spec/defaults';
+import { readSpecDraft } from '../../src/core/spec/draft';
 import { buildClusterStatus, type ClusterStatus } from '../../src/core/status';
 import { type DiskHealth } from '../../src/core/storage/types';
 import { DiskHealthMonitor } from '../../src/instance/volume/disk-health-monitor';
@@ -70,7 +71,9 @@ describe('failover for a disk fault', () => {
     const files = ['0s', '9s', '15s', '1m'].map((diskTimeout) =>
       document({ failover: { diskTimeout } }),
     );
-    expect(files.map((file) => checkSpecValueRanges(file.spec).length)).to.deep.equal([0, 1, 0, 0]);
+    expect(
+      files.map((file) => checkSpecValueRanges(readSpecDraft(file.spec)).length),
+    ).to.deep.equal([0, 1, 0, 0]);
     expect(files.map((file) => applySpecDefaults(file).failover.diskTimeoutMs)).to.deep.equal([
       0,
       9000,

@@ -13,7 +13,9 @@ const FOLDER = join(__dirname, '../replay/recordings');
 
 /** The recordings predate these rules, which act where the recorded operator did nothing, or precede its step. */
 const isNewBookkeeping = ({ rule, recorded }: ReplayedDecision): boolean =>
-  (['primary-position-store', 'members-record', 'contract-offer'].includes(rule) &&
+  (['primary-position-store', 'members-record', 'contract-offer', 'retention-record'].includes(
+    rule,
+  ) &&
     recorded.steps === 0) ||
   (rule === 'contract-offer' && recorded.rule === 'contract-widen');
 

@@ -79,8 +79,9 @@ async function runDump(
   const needsChildren = version < TABLE_AND_CHILDREN_SINCE && request.tables.length > 0;
   const children = needsChildren ? await listChildTables(selection, options) : [];
   const all = [...selection, ...children.map((name) => `--table=${name}`)];
-  if (request.acceptsDataLoss !== true)
-    {await assertNoOmittedRows(request, isPartial ? all : null, options);}
+  if (request.acceptsDataLoss !== true) {
+    await assertNoOmittedRows(request, isPartial ? all : null, options);
+  }
   const dump = {
     address: { ...address, database: request.database },
     signal,

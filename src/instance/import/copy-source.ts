@@ -152,8 +152,9 @@ async function describeSourceChange(
         options.signal,
         async (sessions) => await findSourceChanges(context, sessions, snapshot),
       );
-      if (changes.length > 0)
-        {return `${written} (database ${snapshot.database.name}: ${listSome(changes)})`;}
+      if (changes.length > 0) {
+        return `${written} (database ${snapshot.database.name}: ${listSome(changes)})`;
+      }
     }
     const isSame = listGlobals(await inspect(options)) === listGlobals(source);
     return isSame ? null : `${written} (its roles or its list of databases)`;

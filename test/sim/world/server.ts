@@ -189,8 +189,9 @@ export class SimServer {
     // An administrator activates a paused node on which a container has failed.
     if (end.error !== null && this.node.isPaused) this.node.fill();
     const extraMs = this.#world.containerStartMs;
-    if (this.node.isPowered)
-      {this.startLater({ min: RESTART_MS.min + extraMs, max: RESTART_MS.max + extraMs });}
+    if (this.node.isPowered) {
+      this.startLater({ min: RESTART_MS.min + extraMs, max: RESTART_MS.max + extraMs });
+    }
   }
 
   /** Reports a container exit as soon as the node can reach the managers. */
