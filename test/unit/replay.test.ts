@@ -17,7 +17,8 @@ const isNewBookkeeping = ({ rule, recorded }: ReplayedDecision): boolean =>
     rule,
   ) &&
     recorded.steps === 0) ||
-  (rule === 'contract-offer' && recorded.rule === 'contract-widen');
+  (rule === 'contract-offer' && recorded.rule === 'contract-widen') ||
+  (rule === 'retention-record' && recorded.rule === 'switchover-begin');
 
 describe('operator recordings', () => {
   for (const file of readdirSync(FOLDER)) {
