@@ -1,4 +1,4 @@
-# Two servers on two nodes: the smallest cluster that survives the loss of a node.
+# Two servers on two nodes. With three Swarm managers, this cluster survives the loss of a node.
 # Commits wait for the standby while it is available. An automatic failover loses none of them.
 # Applications connect to the host `orders`, and any moment of the last seven days can be restored.
 #

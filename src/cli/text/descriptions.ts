@@ -78,7 +78,7 @@ export const COMMAND_DESCRIPTIONS = {
   },
   connect: {
     description:
-      'Prints a connection URI for applications. If the cluster has an endpoint, the URI contains one endpoint address, which routes connections to the current primary. Otherwise, or with --direct, the URI lists the servers and sets target_session_attrs, so that clients find the primary even after a failover.',
+      'Prints a connection URI for applications. If the cluster has an endpoint, the URI contains one endpoint address, which routes connections to the current primary. Otherwise, or with --direct, the URI lists the servers and sets target_session_attrs, so that clients find the primary even after a failover. Outside the Swarm, the URI needs a published port. Without one, use pgswarm psql.',
     summary: 'print the connection URI',
     examples: ['pgswarm connect orders', 'psql "$(pgswarm connect orders --with-password)"'],
   },

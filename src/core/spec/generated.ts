@@ -386,7 +386,7 @@ export interface PostgresCluster {
             readOnlyAliases?: string[];
           }[];
           /**
-           * Maximum number of client connections to the endpoint on each node. Clients wait if no server connection is available.
+           * Maximum number of client connections to the endpoint on each node. With `pooling: none`, further clients wait, and PostgreSQL refuses those beyond `max_connections`. In the pooled modes, further clients are refused, and connected clients wait if no server connection is available.
            */
           maxClients?: number;
         }
@@ -396,7 +396,7 @@ export interface PostgresCluster {
      */
     tls?: {
       /**
-       * Whether clients must use TLS. With `offered`, TLS is optional. With `required`, unencrypted connections are rejected. The default is `required` if the cluster publishes a port, and `offered` otherwise.
+       * Whether clients must use TLS. With `offered`, TLS is optional. With `required`, unencrypted connections are rejected. The default is `required` if the cluster publishes a port, and `offered` otherwise. A cluster from before version 0.6.0 keeps its former default, `offered`.
        */
       mode?: 'offered' | 'required';
       /**
@@ -428,7 +428,7 @@ export interface PostgresCluster {
      */
     replication?: {
       /**
-       * The standbys that must flush a commit to disk before it is acknowledged. If omitted, commits wait for one of the standbys that could be promoted automatically, with `durability: preferred`. `true` means `{ number: 1 }`. `false` selects asynchronous replication, in which an automatic failover can lose commits.
+       * The standbys that must flush a commit to disk before it is acknowledged. If omitted, commits wait for one of the standbys that could be promoted automatically, with `durability: preferred`. They wait for no standby if there is no such standby, with `failover.mode: manual` or `sharedStorage`, or in a pair on a Swarm's only two managers. `true` means `{ number: 1 }`. `false` selects asynchronous replication, in which an automatic failover can lose commits.
        */
       synchronous?:
         | {
@@ -465,7 +465,7 @@ export interface PostgresCluster {
      */
     update?: {
       /**
-       * How the primary is updated. With `automatic`, pgswarm switches over to a standby and restarts the old primary. It then switches back if the old primary is the declared primary. With `supervised`, the primary is not updated until you run `pgswarm restart` or `pgswarm promote`.
+       * How the primary is updated. With `automatic`, pgswarm switches over to a standby and restarts the old primary. It then switches back if the old primary is the declared primary. The primary restarts in place instead if a switchover would empty an unlogged table or abandon a logical slot, or if no standby can be promoted. With `supervised`, the primary is not updated until you run `pgswarm restart` or `pgswarm promote`.
        */
       primary?: 'automatic' | 'supervised';
       /**
