@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { describeRehearsedObjects } from '../../src/core/major-upgrade/release-steps';
 import { findAssignment } from '../../src/core/assignment';
 import { collectRuleFindings, decide } from '../../src/core/decide';
 import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
@@ -150,6 +151,24 @@ describe('a declared major upgrade', () => {
   it('begins in the update window, but not after a failure', () => {
     expect(decide(rehearsed(WINDOW)).rule).to.equal('major-upgrade-begin');
     expect(decide(change(rehearsed(WINDOW), { failure: 'ann undid it' })).steps).to.deep.equal([]);
+  });
+
+  it('waits for a confirmation in the update window if searches would miss rows', () => {
+    const none = { count: 0, names: [] };
+    const some = { count: 1, names: ['app: public.notes'] };
+    for (const found of [
+      { indexes: some, columns: none },
+      { indexes: none, columns: some },
+    ]) {
+      const warnings = describeRehearsedObjects(found);
+      const rehearsal = { problem: null, downtimeMs: 1000, dataBytes: 1, warnings };
+      const warned = change(rehearsed(WINDOW), { rehearsal });
+      expect(decide(warned).steps).to.deep.equal([]);
+      expect(decide(warned).because).to.match(
+        /will not begin in the update window.*can miss rows.*public\.notes.*pgswarm major-upgrade/,
+      );
+      expect(decide(change(warned, { confirmedBy: 'ann' })).rule).to.equal('major-upgrade-begin');
+    }
   });
 
   it('does not begin after a failed rehearsal', () => {

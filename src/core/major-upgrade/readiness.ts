@@ -43,6 +43,10 @@ export const hasPhysicalBackup = (view: ClusterView): boolean =>
 export const hasDumpBackup = ({ servers }: ClusterView): boolean =>
   servers.some(({ lastReport }) => lastReport?.backups.some(({ method }) => method === 'dump'));
 
+/** A user must first see the rehearsal's warnings, such as those about searches that will miss rows. */
+export const mayBeginUnconfirmed = ({ rehearsal, failure }: MajorUpgradeTask): boolean =>
+  failure === undefined && rehearsal?.problem === null && rehearsal.warnings.length === 0;
+
 /** Returns why the upgrade can neither be rehearsed nor begin now, or null if it can. */
 export function findUpgradeBlocker(
   view: ClusterView,

@@ -7,6 +7,7 @@ import {
   findUpgradeBlocker,
   hasPhysicalBackup,
   hasAllOldData,
+  mayBeginUnconfirmed,
 } from './readiness';
 import { type MajorUpgradePhase, type MajorUpgradeTask } from './types';
 import { hasPersistentDiskFault } from '../servers/disk-health';
@@ -67,10 +68,15 @@ export function describePendingUpgrade(task: MajorUpgradeTask, view: ClusterView
     return { reason: 'MajorUpgradeBlocked', message };
   }
   const earlier = failure === undefined ? '' : ` The last attempt ended because ${failure}.`;
-  const isScheduled = view.spec.update.window !== undefined && failure === undefined;
+  const hasWindow = view.spec.update.window !== undefined;
+  const isScheduled = hasWindow && mayBeginUnconfirmed(task);
+  const warned =
+    hasWindow && rehearsal.warnings.length > 0
+      ? ` It will not begin in the update window, because the rehearsal warned: ${rehearsal.warnings.join('; ')}.`
+      : '';
   const when = isScheduled ? 'It will begin in the update window. To begin now' : 'To begin';
   const delay = blocker === null ? '' : ` It must wait, because ${blocker.because}.`;
-  const message = `${upgrade} took ${formatSeconds(rehearsal.downtimeMs)} in a rehearsal.${earlier}${delay} ${when}, run: ${commandOf(view)}`;
+  const message = `${upgrade} took ${formatSeconds(rehearsal.downtimeMs)} in a rehearsal.${earlier}${warned}${delay} ${when}, run: ${commandOf(view)}`;
   return { reason: 'MajorUpgradeUnconfirmed', message };
 }
 

@@ -1,5 +1,9 @@
 /** Rules that declare, rehearse and begin a major upgrade while the cluster serves clients. */
-import { findUpgradeBlocker, hasPhysicalBackup } from '../major-upgrade/readiness';
+import {
+  findUpgradeBlocker,
+  hasPhysicalBackup,
+  mayBeginUnconfirmed,
+} from '../major-upgrade/readiness';
 import { describePendingUpgrade, type PendingUpgrade } from '../major-upgrade/status';
 import { isMajorUpgradeActive } from '../major-upgrade/task';
 import { type MajorUpgradeTask } from '../major-upgrade/types';
@@ -49,14 +53,11 @@ function wasRestoredToLatest({ cluster, bootstrap }: Spec): boolean {
 }
 
 /** Returns why the upgrade should begin now, or null if it should not. */
-function findStartReason(
-  { confirmedBy, failure }: MajorUpgradeTask,
-  { spec, situation }: ClusterView,
-): string | null {
-  if (confirmedBy !== undefined) return `${confirmedBy} confirmed it`;
+function findStartReason(task: MajorUpgradeTask, { spec, situation }: ClusterView): string | null {
+  if (task.confirmedBy !== undefined) return `${task.confirmedBy} confirmed it`;
   const { window } = spec.update;
   const isDue = window !== undefined && isInUpdateWindow(window, situation.now);
-  return isDue && failure === undefined ? 'the update window is open' : null;
+  return isDue && mayBeginUnconfirmed(task) ? 'the update window is open' : null;
 }
 
 export const pendingMajorUpgradeRules: readonly Rule[] = [
