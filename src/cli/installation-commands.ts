@@ -82,6 +82,10 @@ export const createInstallationCommands = (
   addBuildOptions(createCommandWithHelp('upgrade'))
     .argument('[CLUSTER]', 'cluster whose servers to upgrade; omit to upgrade the operators')
     .option('--image <NAME>', 'image to upgrade to')
+    .option(
+      '--accept-collation-change',
+      "continue CLUSTER's update, although indexes will need a rebuild",
+    )
     .option('--yes', 'do not ask for confirmation')
     .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 600)
     .action(async (cluster: string | undefined, options: UpgradeOptions) => {

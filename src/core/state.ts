@@ -142,6 +142,8 @@ export interface ClusterState {
    * servers keep their current image.
    */
   readonly image?: string;
+  /** The image for which a user has accepted different collation versions. */
+  readonly collationChangeImage?: string;
   /**
    * The epoch of the last operator leader that supported the `image` field. If it differs from
    * `leaderEpoch`, an operator running an older pgswarm version has been the leader since then.

@@ -7,6 +7,8 @@ import {
   describeUnreplicatedObjects,
   buildCollationRepairSql,
 } from '../../src/core/postgres/contents';
+import { spawnSync } from 'node:child_process';
+import { buildFileCheck, findMissingFile } from '../../src/core/swarm/image-requirements';
 import { slotName } from '../../src/core/names';
 import { type DatabaseWarningsReport } from '../../src/core/postgres/types';
 import { findBinDirectory, runAs } from './support/instance-process';
@@ -83,6 +85,25 @@ describe('database inspection', function () {
     const isWell = ({ collations }: DatabaseWarningsReport): boolean => collations.length === 0;
     await contentsOf(primaryName, isWell);
     await contentsOf(standbyName, isWell);
+  });
+
+  it('reports the collation libraries of indexes, as the image check finds them', async () => {
+    const { primary, primaryName } = there();
+    await primary.sql('drop table if exists item');
+    await primary.sql('create table word (plain text primary key, sorted text collate "es-x-icu")');
+    await contentsOf(primaryName, ({ collationLibraries }) => collationLibraries?.length === 0);
+    await primary.sql('create index on word (sorted)');
+    const { collationLibraries: used = [] } = await contentsOf(
+      primaryName,
+      ({ collationLibraries }) => collationLibraries?.length === 1,
+    );
+    const glibc = spawnSync('getconf', ['GNU_LIBC_VERSION'], { encoding: 'utf8' }).stdout.trim();
+    for (const other of ['libicui18n.so.7', 'glibc 2.3']) {
+      const files = [`${findBinDirectory() ?? ''}/postgres`, ...used, glibc, other];
+      const { status } = spawnSync('sh', [...buildFileCheck(files).Command.slice(1), ...files]);
+      expect(findMissingFile({ files, error: `non-zero exit (${status})` })).to.equal(other);
+    }
+    await primary.sql('drop table word');
   });
 
   it('reports an outdated default collation of a database', async () => {

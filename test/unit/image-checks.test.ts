@@ -1,9 +1,16 @@
 import { expect } from 'chai';
-import { decide } from '../../src/core/decide';
+import { acceptCollationChange } from '../../src/core/transitions/maintenance';
+import { buildClusterView } from '../../src/core/build-view';
+import { runCli } from '../../src/cli/main';
+import { serviceName, stateRecordName } from '../../src/core/names';
+import { type ClusterState } from '../../src/core/state';
+import { portsOf, recordingOutput, world } from '../support/cli-ports';
+import { isAwaitingImage } from '../../src/core/swarm/image-checks';
+import { decide, type Decision } from '../../src/core/decide';
 import { planReconciliation } from '../../src/core/forecast';
 import { type ObservedImageCheck } from '../../src/core/observation';
 import { type ClusterSnapshot } from '../../src/core/situation';
-import { running, withReport, withSpec, withSwarm } from '../support/world';
+import { round, running, withoutContents, withReport, withSpec, withSwarm } from '../support/world';
 import { buildFileCheck, describeMissingFile } from '../../src/core/swarm/image-requirements';
 import { spawnSync } from 'node:child_process';
 
@@ -74,6 +81,92 @@ describe('a new image', () => {
     expect(describeMissingFile({ files, error: `task: non-zero exit (${status})` })).to.include(
       'vector.so',
     );
+  });
+
+  describe('with different collations', () => {
+    const ICU = 'libicui18n.so.72';
+    const contents = { collations: [], slots: [], unlogged: { count: 0, names: [] } };
+    const sorted = withReport(changed, 'pg1', {
+      contents: { ...contents, collationLibraries: [ICU] },
+    });
+    const files = [SERVER, ICU];
+    const passed = [0, 1].map((index) => checkOn(index, { files }));
+    const failed = passed.map((each) => ({
+      ...each,
+      isRunning: false,
+      error: 'task: non-zero exit (11)',
+    }));
+    const accept = (situation: ClusterSnapshot, image = 'pgswarm:new'): ClusterSnapshot => ({
+      ...situation,
+      state: acceptCollationChange(situation.state!, image),
+    });
+
+    it('stops nothing until a user accepts that image', () => {
+      expect(stepsOf(sorted, passed)).to.deep.equal(['update-service pg2']);
+      expect(stepsOf(sorted, failed)).to.deep.equal([]);
+      expect(decide(withSwarm(sorted, { imageChecks: failed })).because).to.match(
+        /lacks libicui18n.so.72.*--accept-collation-change.*rebuild/,
+      );
+      expect(stepsOf(accept(sorted, 'pgswarm:other'), failed)).to.deep.equal([]);
+      expect(stepsOf(accept(sorted), failed)).to.deep.equal([
+        'remove-service check0',
+        'remove-service check1',
+      ]);
+      expect(stepsOf(accept(sorted), [checkOn(0), checkOn(1)])).to.deep.equal([
+        'update-service pg2',
+      ]);
+    });
+
+    it('stays refused while a server is down or has just started', () => {
+      expect(stepsOf(withReport(sorted, 'pg2', null), failed)).to.deep.equal([]);
+      expect(stepsOf(withoutContents(sorted, 'pg1'), failed)).to.deep.equal([]);
+    });
+
+    it('stays refused if the node of a server is down', () => {
+      const down = nodes.map((node, index) =>
+        index === 1 ? { ...node, state: 'down' as const } : node,
+      );
+      const { state } = sorted;
+      const situation = withSwarm(sorted, { nodes: down, imageChecks: failed.slice(0, 1) });
+      expect(
+        isAwaitingImage(buildClusterView(situation, state!), serviceName(state!.cluster, 'pg2')),
+      ).to.equal(true);
+    });
+
+    it('is accepted by the command only while its update is pending', async () => {
+      for (const [situation, image] of [
+        [sorted, 'pgswarm:new'],
+        [steady, undefined],
+      ] as const) {
+        const swarm = await world(situation);
+        const argv = ['upgrade', 'orders', '--accept-collation-change'];
+        await runCli(argv, portsOf(swarm, recordingOutput()));
+        const state = await swarm.store.read<ClusterState>(stateRecordName('orders'));
+        expect(state!.value.collationChangeImage).to.equal(image);
+      }
+    });
+
+    it('is kept from a primary of 0.5.0 by what the updated standby finds', () => {
+      let updated = withSpec(running(), { image: 'pgswarm:new' });
+      for (let count = 0; count < 20 && decide(updated).rule !== 'update-begin'; count += 1) {
+        updated = round(updated).situation;
+      }
+      const decideOn = (situation: ClusterSnapshot): Decision =>
+        decide(withSwarm(situation, { imageChecks: [checkOn(0)] }));
+      const mismatch = {
+        database: 'app',
+        changed: [{ collation: null, recorded: '2.36', actual: '2.41' }],
+        indexes: { count: 1, names: ['public.item_name'] },
+      };
+      const report = { contents: { ...contents, collations: [mismatch] } };
+      const differing = withReport(updated, 'pg2', report);
+      expect(decideOn(updated).rule).to.equal('update-begin');
+      expect(decideOn(withoutContents(updated, 'pg2')).steps).to.deep.equal([]);
+      expect(decideOn(differing)).to.deep.include({ rule: 'image-changes-collations', steps: [] });
+      expect(decideOn(withSpec(differing, { primary: 'pg2' })).steps).to.deep.equal([]);
+      expect(decideOn(accept(differing)).rule).to.equal('update-begin');
+      expect(decideOn(withReport(differing, 'pg1', report)).rule).to.equal('update-begin');
+    });
   });
 
   it('is given to a server that is not running, because that may repair it', () => {

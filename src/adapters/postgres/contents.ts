@@ -36,19 +36,20 @@ select oid::regclass::text as name from pg_class where relkind = 'r' and relpers
 /**
  * Finds libraries, unlogged tables, and collations whose version has changed. Only collations used by an index
  * are checked, because a version change does not matter for the others and checking all of them is
- * slow. The version of the default collation (OID 100) is stored in pg_database.
+ * slow. The version of the default collation (OID 100) is stored in pg_database. For the C library, a
+ * collation's version is that of the library. PostgreSQL has no function for the version of ICU.
  */
 const DATABASE_CONTENTS = `
 with used as materialized (
   select indexrelid, collid from pg_index, unnest(indcollation) collid
    where collid <> 0
 ), changed as materialized (
-  select c.oid, quote_ident(nspname) || '.' || quote_ident(collname) as name,
+  select c.oid, quote_ident(nspname) || '.' || quote_ident(collname) as name, collprovider as provider,
          collversion as recorded, pg_collation_actual_version(c.oid) as actual
     from pg_collation c join pg_namespace n on n.oid = collnamespace
    where c.oid in (select collid from used) and collversion is not null
   union all
-  select 100, null, datcollversion, pg_database_collation_actual_version(oid)
+  select 100, null, datlocprovider, datcollversion, pg_database_collation_actual_version(oid)
     from pg_database where datname = current_database()
 ), differing as (
   select * from changed where recorded <> actual
@@ -64,6 +65,11 @@ select
   to_json(array(
     select libraries.name from libraries, pg_config where pg_config.name = 'PKGLIBDIR'
        and (pg_stat_file(setting || '/' || libraries.name || '.so', true)).size is not null)) as libraries,
+  to_json(array_remove(array(
+    select distinct case provider
+             when 'c' then 'glibc ' || actual
+             when 'i' then substring(pg_read_file('/proc/self/maps') from 'libicui18n\\.so\\.\\d+') end
+      from changed where recorded = actual and oid in (select collid from used)), null)) as collation_libraries,
   (select coalesce(json_agg(json_build_object(
      'collation', name, 'recorded', recorded, 'actual', actual) order by oid), '[]')
      from differing) as changed,
@@ -75,6 +81,7 @@ select
 interface Row {
   readonly changed: CollationMismatch['changed'];
   readonly libraries: readonly string[];
+  readonly collation_libraries: readonly string[];
   readonly index_count: number;
   readonly index_names: readonly string[];
   readonly table_count: number;
@@ -130,6 +137,7 @@ export async function inspectDatabases(
           ],
     ),
     ...(libraries.length === 0 ? {} : { libraries }),
+    collationLibraries: [...new Set(rows.flatMap(({ row }) => row.collation_libraries))].toSorted(),
     unlogged: collectUnloggedTables(rows),
     slots: await query<LogicalSlot>(address, LOGICAL_SLOTS, []),
   };

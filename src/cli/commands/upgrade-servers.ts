@@ -22,13 +22,15 @@ import {
   findBlockingCondition,
   waitForCluster,
 } from '../wait';
-import { setClusterImage } from '../../core/transitions/maintenance';
+import { getWantedImage, hasWantedImage } from '../../core/swarm/collation-change';
+import { acceptCollationChange, setClusterImage } from '../../core/transitions/maintenance';
 
 export interface UpgradeServersOptions {
   /** The image to upgrade to. Defaults to the operator's image. */
   readonly image?: string;
   readonly wait: number;
   readonly yes?: boolean;
+  readonly acceptCollationChange?: boolean;
 }
 
 export async function run(
@@ -38,6 +40,7 @@ export async function run(
 ): Promise<ExitCode> {
   const { output } = ports;
   const { view } = await loadCluster(ports, cluster);
+  if (options.acceptCollationChange === true) return await acceptChange(ports, view, options);
   if (view.spec.image !== null) {
     if (options.image === undefined && (await adoptDefault(ports, view))) return EXIT_SUCCESS;
     const sentence = `The cluster file for ${cluster} pins the server image to ${view.spec.image}. To upgrade, change spec.image and apply the file.`;
@@ -84,6 +87,30 @@ export async function run(
     needsManualRestart(reached.view)
       ? `The standbys are running ${image}. The primary requires a manual restart (update.primary: supervised). Promote a standby, or run: pgswarm restart ${cluster} ${primary ?? ''}`
       : `The servers in ${cluster} are running ${image}.`,
+  );
+  return EXIT_SUCCESS;
+}
+
+/** Continues an update that has stopped. The acceptance is valid only for that update's image. */
+async function acceptChange(
+  ports: CliPorts,
+  view: ClusterView,
+  options: UpgradeServersOptions,
+): Promise<ExitCode> {
+  const { cluster } = view.spec;
+  const image = getWantedImage(view);
+  const isPending = view.servers.some((each) => !hasWantedImage(each, view));
+  if (image === undefined || !isPending || (options.image ?? image) !== image) {
+    const text = `No update of ${cluster} is waiting for that image. Start the update without --accept-collation-change.`;
+    throw createCommandError('NothingToFinish', text);
+  }
+  await submitRequest(ports, cluster, {
+    verb: 'upgrade',
+    message: `${ports.user} accepted that ${image} can change collation versions`,
+    grant: (state) => acceptCollationChange(state, image),
+  });
+  ports.output.print(
+    `The update to ${image} continues. When the primary runs it, rebuild the indexes with the SQL from: pgswarm status ${cluster}`,
   );
   return EXIT_SUCCESS;
 }

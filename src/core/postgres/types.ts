@@ -18,6 +18,11 @@ export interface DatabaseWarningsReport {
   readonly slots: readonly LogicalSlot[];
   /** The libraries in the server's image that extensions and other functions use, without `.so`. */
   readonly libraries?: readonly string[];
+  /**
+   * The libraries that sort the intact indexes, such as `glibc 2.41` and `libicui18n.so.76`. Servers
+   * before 0.6.0 do not report them.
+   */
+  readonly collationLibraries?: readonly string[];
   /** Present if the data has been through a major upgrade. */
   readonly outdated?: OutdatedObjects;
 }

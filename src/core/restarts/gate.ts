@@ -17,6 +17,7 @@ import {
   isHealthyPrimary,
   wasServiceRecentlyUpdated,
 } from '../swarm/drift';
+import { findCollationBlocker, hasWantedImage } from '../swarm/collation-change';
 import { findServerStartBlocker } from '../swarm/start-obstacle';
 import { pendingRestartParameters } from './pending';
 import {
@@ -46,7 +47,10 @@ export const findUpdateBlocker = (view: ClusterView, server: string): string | n
   findOperationBlocker(view, 'update') ??
   findServerStartBlocker(server, view) ??
   findRestartBlocker(view, server) ??
-  describeLeavingPeer(view, server);
+  describeLeavingPeer(view, server) ??
+  (view.servers.some((each) => each.name === server && !hasWantedImage(each, view))
+    ? findCollationBlocker(view)
+    : null);
 
 /** A stopping primary would hand over to a removed server for as long as that is a failover candidate. */
 function describeLeavingPeer(view: ClusterView, server: string): string | null {

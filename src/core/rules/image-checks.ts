@@ -10,11 +10,20 @@ import {
 } from '../swarm/image-checks';
 import { rule, type Rule } from './rule';
 import { isDiskCheckNeeded } from '../storage/archive-disk';
-import { describeMissingFile } from '../swarm/image-requirements';
+import {
+  describeCollationChange,
+  describeCollationChoice,
+  isCollationLibrary,
+} from '../swarm/collation-change';
+import { describeMissingFile, findMissingFile } from '../swarm/image-requirements';
+import { type ClusterView } from '../situation';
 import { type DesiredService } from '../steps';
 import { isSettingsCheckFor, listSettingsChecks } from '../swarm/settings-checks';
 
 const nonEmpty = <T>(list: readonly T[]): readonly T[] | null => (list.length === 0 ? null : list);
+
+const describeImageFix = ({ spec }: ClusterView): string =>
+  `Set spec.image to an image that has it${spec.image === null ? `, or install the operators with one and run: pgswarm upgrade ${spec.cluster}` : ''}`;
 
 interface PendingCheck extends NeededImage {
   readonly error: string | null;
@@ -67,7 +76,7 @@ export const imageCheckRules: readonly Rule[] = [
       `checking the new container settings on ${services.map(({ server }) => server).join(', ')}`,
     steps: (services) => services.map((service) => ({ kind: 'create-service', service })),
   }),
-  rule<NeededImage & { readonly missing: string }>({
+  rule<NeededImage & { readonly missing: string; readonly isCollation: boolean }>({
     id: 'image-unsuitable',
     section: 'images',
     about:
@@ -76,10 +85,23 @@ export const imageCheckRules: readonly Rule[] = [
       listNeededImages(view).flatMap((needed) => {
         const check = findImageCheck(view, needed);
         const missing = check?.isRunning === false ? describeMissingFile(check) : null;
-        return missing === null ? [] : { ...needed, missing };
+        if (check === undefined || missing === null) return [];
+        return {
+          ...needed,
+          missing,
+          isCollation: isCollationLibrary(findMissingFile(check) ?? ''),
+        };
       })[0] ?? null,
-    because: ({ image, hostname, missing }, { spec }) =>
-      `no server is restarted, because the image ${image} on ${hostname} lacks ${missing}. Set spec.image to an image that has it${spec.image === null ? `, or install the operators with one and run: pgswarm upgrade ${spec.cluster}` : ''}`,
+    because: ({ image, hostname, missing, isCollation }, view) =>
+      `no server is restarted, because the image ${image} on ${hostname} lacks ${missing}. ${isCollation ? describeCollationChoice(view) : describeImageFix(view)}`,
+    condition: { type: 'UpToDate', reason: 'ImageUnsuitable' },
+  }),
+  rule<string>({
+    id: 'image-changes-collations',
+    section: 'images',
+    about: 'An updated standby has found different collation versions, so the update stops.',
+    when: describeCollationChange,
+    because: (change) => `the update has stopped, because ${change}`,
     condition: { type: 'UpToDate', reason: 'ImageUnsuitable' },
   }),
   rule<PendingCheck>({

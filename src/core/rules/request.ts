@@ -27,6 +27,7 @@ import { mustReleasePort } from '../membership/port-release';
 import { findUncopiedFiles, isFailing } from '../membership/removal';
 import { activePrimaryOverride, isSwitchoverDeclared } from '../membership/succession';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
+import { findCollationBlocker, hasWantedImage } from '../swarm/collation-change';
 import { isContainerBeingReplaced } from '../swarm/drift';
 import { isUpdateExpected } from './configuration';
 import { byIntegrity, describeCorruption } from '../activity/corruption';
@@ -302,8 +303,15 @@ function findTargetObstacle(view: ClusterView, target: ServerView): SwitchoverBl
     findSwitchoverBlocker(view, target) ??
     replaced ??
     findCorruptionObstacle(view, target) ??
-    findSpaceObstacle(view, target)
+    findSpaceObstacle(view, target) ??
+    findCollationObstacle(view, target)
   );
+}
+
+function findCollationObstacle(view: ClusterView, target: ServerView): SwitchoverBlocker | null {
+  const isExempt = view.state.request?.to === target.name || !hasWantedImage(target, view);
+  const because = isExempt ? null : findCollationBlocker(view);
+  return because === null ? null : pending(because);
 }
 
 /** The new primary would reject writes, and hand its role back at once. */

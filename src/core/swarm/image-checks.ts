@@ -7,6 +7,7 @@ import { CLUSTER_LABEL, serviceName } from '../names';
 import { type ObservedImageCheck } from '../observation';
 import { type ClusterSnapshot, type ClusterView } from '../situation';
 import { type DesiredService } from '../steps';
+import { hasWantedImage, listRequiredCollationLibraries } from './collation-change';
 import { isPinnedToNode } from './endpoints';
 import { isSameImage, readServiceImage } from './image';
 import { buildFileCheck, listRequiredFiles } from './image-requirements';
@@ -36,17 +37,19 @@ export interface NeededImage {
 const NODE_ID_PREFIX_LENGTH = 12;
 const SECOND_NS = 1_000_000_000;
 
-/** A service that is not running needs no check, because its update stops nothing. */
+/** A service that is not running needs no check, unless the image could change a collation. */
 export function listNeededImages(view: ClusterView): readonly NeededImage[] {
   const { swarm, desired, servers } = view;
   if (swarm?.imageChecks === undefined || desired === null) return [];
   const isRunning = (name: string): boolean =>
     servers.some(({ service, report }) => service?.name === name && report !== null) ||
     swarm.tasks.some(({ service, state }) => service === name && state === 'running');
+  const hasCollations = listRequiredCollationLibraries(view).length > 0;
   const changing = [...desired.services, ...(desired.endpoints?.services ?? [])].filter(
     (service) => {
       const current = readServiceImage(swarm.services.find(({ name }) => name === service.name));
-      return current !== null && !isSameImage(current, imageOf(service)) && isRunning(service.name);
+      const isChanging = current !== null && !isSameImage(current, imageOf(service));
+      return isChanging && (hasCollations || isRunning(service.name));
     },
   );
   return swarm.nodes
@@ -81,9 +84,14 @@ export const findImageCheck = (
 /** Whether the service must keep its image, because some node is not known to have the new one. */
 export function isAwaitingImage(view: ClusterView, service: string): boolean {
   const needed = listNeededImages(view);
+  const isUnchecked = needed.some((each) => findImageCheck(view, each)?.isRunning !== true);
+  if (needed.some(({ services }) => services.includes(service))) return isUnchecked;
+  // A server whose node is down would return with the unchecked image.
   return (
-    needed.some(({ services }) => services.includes(service)) &&
-    needed.some((each) => findImageCheck(view, each)?.isRunning !== true)
+    (isUnchecked || needed.length === 0) &&
+    view.swarm?.imageChecks !== undefined &&
+    listRequiredCollationLibraries(view).length > 0 &&
+    view.servers.some((each) => each.service?.name === service && !hasWantedImage(each, view))
   );
 }
 

@@ -3,12 +3,15 @@ import { type ObservedImageCheck } from '../observation';
 import { userParameters } from '../postgres/settings';
 import { type ClusterView } from '../situation';
 import { type Spec } from '../spec/spec';
+import { isCollationLibrary, listRequiredCollationLibraries } from './collation-change';
 
 const PROGRAMS = '/usr/lib/postgresql';
 /** Swarm reports only the exit status of a task, so the status identifies the missing file. */
 const FIRST_STATUS = 10;
 const LAST_STATUS = 124;
-const SCRIPT = `IFS=; status=${FIRST_STATUS}; for file; do ls -L $file || exit $status; status=$((status + 1)); done; exec sleep infinity`;
+/** An argument that is not a path names a collation library, which the first file must use. */
+const TEST = `case $file in /*) ls -L $file;; *) { getconf GNU_LIBC_VERSION; ldd $1; } | grep -Fw -e $file;; esac`;
+const SCRIPT = `IFS=; status=${FIRST_STATUS}; for file; do ${TEST} || exit $status; status=$((status + 1)); done; exec sleep infinity`;
 const HEALTH_INTERVAL_NS = 500_000_000;
 
 /**
@@ -24,7 +27,8 @@ function toPatterns(library: string, { databases = [] }: Spec): readonly string[
 }
 
 /** The paths are shell patterns. Servers before 0.4.0 do not report the libraries of their extensions. */
-export function listRequiredFiles({ spec, servers }: ClusterView): readonly string[] {
+export function listRequiredFiles(view: ClusterView): readonly string[] {
+  const { spec, servers } = view;
   const preloaded = (userParameters(spec.postgres)['shared_preload_libraries'] ?? '')
     .split(',')
     .flatMap((entry) => /^\s*"?(?:\$libdir\/)?([\w.-]+?)(?:\.so)?"?\s*$/.exec(entry)?.[1] ?? []);
@@ -36,9 +40,11 @@ export function listRequiredFiles({ spec, servers }: ClusterView): readonly stri
   const libraries = [...new Set([...preloaded, ...used])]
     .toSorted()
     .map((name) => `lib/${name}.so`);
+  const collations = listRequiredCollationLibraries(view);
   return ['bin/postgres', ...libraries]
-    .slice(0, LAST_STATUS - FIRST_STATUS + 1)
-    .map((path) => `${PROGRAMS}/${spec.postgres.version}/${path}`);
+    .slice(0, LAST_STATUS - FIRST_STATUS + 1 - collations.length)
+    .map((path) => `${PROGRAMS}/${spec.postgres.version}/${path}`)
+    .concat(collations);
 }
 
 /** The health check keeps Swarm from reporting the task as running before all files were found. */
@@ -54,13 +60,16 @@ export const buildFileCheck = (
   },
 });
 
+type CheckResult = Pick<ObservedImageCheck, 'error' | 'files'>;
+
 /** Returns null unless the check ended because a file was missing. */
-export function describeMissingFile({
-  error,
-  files = [],
-}: Pick<ObservedImageCheck, 'error' | 'files'>): string | null {
-  const file = files[Number(/non-zero exit \((\d+)\)/.exec(error ?? '')?.[1]) - FIRST_STATUS];
-  if (file === undefined) return null;
+export const findMissingFile = ({ error, files = [] }: CheckResult): string | null =>
+  files[Number(/non-zero exit \((\d+)\)/.exec(error ?? '')?.[1]) - FIRST_STATUS] ?? null;
+
+export function describeMissingFile(check: CheckResult): string | null {
+  const file = findMissingFile(check);
+  if (file === null) return null;
+  if (isCollationLibrary(file)) return `${file}, the collation library that sorted the indexes`;
   const [version, kind, name] = file.split('/').slice(-3);
   return kind === 'bin'
     ? `PostgreSQL ${version}, the version of the cluster's data`

@@ -126,3 +126,8 @@ export const setClusterImage = (state: ClusterState, image: string): ClusterStat
   image,
   imageEpoch: state.leaderEpoch,
 });
+
+export const acceptCollationChange = (state: ClusterState, image: string): ClusterState => ({
+  ...state,
+  collationChangeImage: image,
+});
