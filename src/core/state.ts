@@ -619,6 +619,8 @@ export interface ClusterIdentity extends UpgradeMemory, Pick<SpecRecord, 'former
   /** The sources that managed the cluster, and whose files may therefore start it again. */
   readonly fileSources?: readonly FileSource[];
   readonly isHeldCopy?: true;
+  /** Present if a retention policy was in effect, as opposed to keeping everything. */
+  readonly hadRetentionPolicy?: true;
   /** The data volumes at the time of the deletion. A recovery file omits them, because it gets old. */
   readonly lastVolumes?: readonly (ServerWithStorage & { readonly volumeId: string })[];
   /**

@@ -7,7 +7,9 @@ import { collectWarnings } from '../../src/core/conditions/warnings';
 import { decide } from '../../src/core/decide';
 import { simulateStep } from '../../src/core/model';
 import { stateRecordName } from '../../src/core/names';
+import { clusterIdentity } from '../../src/core/recovery/identity';
 import { type OffSiteRetentionSpec } from '../../src/core/remote/types';
+import { getAdoptedRetention } from '../../src/core/retention/active-policy';
 import { DAY_MS } from '../../src/core/retention/tiers';
 import { retentionRules } from '../../src/core/rules/retention';
 import { type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
@@ -140,6 +142,42 @@ describe('the delay of a stricter retention policy', () => {
     });
     fc.assert(property, { numRuns: 200 });
   }).timeout(60_000);
+
+  describe('for an adopted archive whose file omits the policy', () => {
+    const withFile = (cluster: ClusterSnapshot, backup: object): ClusterSnapshot =>
+      reconcile({ ...cluster, record: { ...cluster.record, document: { spec: { backup } } } });
+    const adopt = (state: Partial<ClusterState>): ClusterSnapshot =>
+      withFile(
+        withState(running(declare(keep(2))), {
+          retention: getAdoptedRetention({ ...original.state!, ...state }),
+        }),
+        {},
+      );
+    const later = advance(adopt({}), 9 * DAY_MS);
+
+    it('does not start until the file names a policy', () => {
+      expect(assigned(later)[0]).to.deep.equal(keep(null));
+      expect(warningOf(later)).to.match(/Set backup.retention.*archive expire/);
+      const almost = advance(withFile(later, { retention: { keep: 2 } }), 23 * HOUR_MS);
+      expect(assigned(almost)[0]).to.deep.equal(keep(null));
+      expect(assigned(advance(almost, HOUR_MS))[0]).to.deep.equal(keep(2));
+    });
+
+    it('runs only if the predecessor had a policy in effect', () => {
+      const kept = [original, later].map(({ state }) => {
+        const predecessor = { ...clusterIdentity(state!), formerDefaults: [] };
+        return assigned(advance(adopt({ predecessor }), DAY_MS))[0];
+      });
+      expect(kept).to.deep.equal([keep(2), keep(null)]);
+    });
+
+    it('is ended by pgswarm archive expire', async () => {
+      const made = await world(later);
+      await runCli(['archive', 'expire', 'orders', '--yes'], portsOf(made, recordingOutput()));
+      const state = (await made.store.read<ClusterState>(stateRecordName('orders')))!.value;
+      expect(assigned(reconcile({ ...later, state }))[0]).to.deep.equal(keep(2));
+    });
+  });
 
   it('is ended by pgswarm archive expire, but only after a confirmation', async () => {
     const expire = async (answer: string | null, ...options: string[]): Promise<unknown> => {

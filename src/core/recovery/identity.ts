@@ -6,6 +6,7 @@
  */
 import { type VolumeTag } from '../protocol';
 import { describeBootstrapRestore } from '../restore/bootstrap';
+import { hasRetentionRules } from '../retention/pruning';
 import { type Spec, type SpecRecord } from '../spec/spec';
 import { type ClusterState, type UpgradeMemory, type ClusterIdentity } from '../state';
 import { recordedStorage } from '../storage/active';
@@ -35,13 +36,14 @@ export const selectUpgradeMemory = ({
 });
 
 export function clusterIdentity(state: ClusterState): ClusterIdentity {
-  const { uid, systemIdentifier, logins, isHeldCopy, predecessor } = state;
+  const { uid, systemIdentifier, logins, isHeldCopy, predecessor, retention } = state;
   if (systemIdentifier === null && predecessor !== undefined) return predecessor;
   return {
     uid,
     systemIdentifier,
     ...(logins === undefined ? {} : { logins }),
     ...(isHeldCopy === undefined ? {} : { isHeldCopy }),
+    ...(retention && hasRetentionRules(retention.local) ? { hadRetentionPolicy: true } : {}),
     ...selectUpgradeMemory(state),
   };
 }

@@ -4,19 +4,26 @@
  */
 import { type OffSiteRetentionSpec } from '../remote/types';
 import { type ClusterSnapshot, type ClusterView } from '../situation';
+import { type PostgresCluster } from '../spec/generated';
 import { formatDuration } from '../spec/quantities';
 import { type RetentionSpec, type Spec } from '../spec/spec';
 import { type ClusterState } from '../state';
 import { hasRetentionRules } from './pruning';
 import { DAY_MS, TIERS } from './tiers';
-import { type PendingRetention, type RetentionPolicy } from './types';
+import { type ActiveRetention, type PendingRetention, type RetentionPolicy } from './types';
 
 const RETENTION_DELAY_MS = DAY_MS;
 export const RETENTION_DELAY_TEXT = '24 hours';
 /** A change of the operator leader extends the delay by at most this interval. */
 const COUNT_INTERVAL_MS = 10 * 60_000;
 
-export const KEEP_EVERYTHING: RetentionPolicy = { local: { keep: null, maxAgeMs: null } };
+const KEEP_EVERYTHING: RetentionPolicy = { local: { keep: null, maxAgeMs: null } };
+
+/** The policy under which an adopted archive was written may have retained more than the declared one. */
+export const getAdoptedRetention = ({ predecessor }: ClusterState): ActiveRetention =>
+  predecessor?.hadRetentionPolicy === true
+    ? KEEP_EVERYTHING
+    : { ...KEEP_EVERYTHING, isUnknown: true };
 
 /** A store that is removed from the spec keeps its policy, because it may be added again. */
 export function getDeclaredRetention(
@@ -97,6 +104,18 @@ export function findPendingRetention({ situation, state }: ClusterView): Pending
 }
 
 /**
+ * Whether the pending policy is only the default, and nothing shows that the archive ever had a policy.
+ * The file may be from before 0.6.0, when omitting the policy kept everything, so no delay runs.
+ */
+export function isRetentionUnconfirmed({ situation, state }: ClusterView): boolean {
+  const { spec, document } = situation.record;
+  if (state.retention?.isUnknown !== true || !hasRetentionRules(spec.backup.retention))
+    {return false;}
+  const file = (document as Partial<PostgresCluster>).spec;
+  return file !== undefined && file.backup?.retention === undefined;
+}
+
+/**
  * Deducts only the time that has passed on both clocks of one operator leader, so that neither a jump
  * of a clock nor an outage shortens the delay. Returns null if it is too early to count again.
  */
@@ -119,6 +138,9 @@ export function describePendingRetention(view: ClusterView): string | null {
   const pending = findPendingRetention(view);
   if (pending === null) return null;
   const { policy, countedAt, remainingMs } = pending;
+  if (isRetentionUnconfirmed(view)) {
+    return `Backups and WAL are never deleted, because the retention policy of the adopted archive is unknown and the cluster file names none. Set backup.retention, where {} keeps everything. To retain only ${describeRetention(policy)} from now on, run: pgswarm archive expire ${view.spec.cluster}`;
+  }
   const due = new Date(Date.parse(countedAt.time) + remainingMs).toISOString();
   const active = getActiveRetention(view.situation.record.spec, view.state);
   return `A stricter retention policy will start deleting backups after ${due} (retained: ${describeRetention(active)} → ${describeRetention(policy)}). To keep them, restore the previous policy before then. To delete them now, run: pgswarm archive expire ${view.spec.cluster}`;

@@ -11,6 +11,8 @@ export interface RetentionPolicy {
 /** The policy in effect. It retains more than the declared policy while a change is pending. */
 export interface ActiveRetention extends RetentionPolicy {
   readonly pending?: PendingRetention;
+  /** Present if the archive was adopted, and nothing shows that it ever had a policy. */
+  readonly isUnknown?: true;
 }
 
 export interface PendingRetention {

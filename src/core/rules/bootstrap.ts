@@ -3,7 +3,7 @@
  * has been reported empty, because an uninspected volume may hold the only copy of the data.
  */
 import { isSuccessor } from '../remote/uploader';
-import { getDeclaredRetention, KEEP_EVERYTHING } from '../retention/active-policy';
+import { getAdoptedRetention, getDeclaredRetention } from '../retention/active-policy';
 import { highestReceivedLsn } from '../failover/candidate-wal';
 import { initialLeaseContract } from '../failover/contract';
 import { PROTOCOL_0_2_0, type Report, type VolumeTag } from '../protocol';
@@ -166,9 +166,10 @@ function stateWithFirstPrimary(
   });
   const source = view.spec.bootstrap?.import;
   const next = source === undefined ? first : withImportTask(first, source, view.situation.now);
-  // The policy under which existing archives were written is unknown.
   const hasArchives = begun.kind === 'adopted' || isSuccessor(view.spec);
-  const retention = hasArchives ? KEEP_EVERYTHING : getDeclaredRetention(view.spec, view.state);
+  const retention = hasArchives
+    ? getAdoptedRetention(view.state)
+    : getDeclaredRetention(view.spec, view.state);
   return withInheritedPasswords(withCopyHold({ ...next, retention }, view.spec), view.spec);
 }
 

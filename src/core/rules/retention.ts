@@ -4,6 +4,7 @@ import {
   describeRetention,
   findPendingRetention,
   getActiveRetention,
+  isRetentionUnconfirmed,
   isSameRetention,
   RETENTION_DELAY_TEXT,
 } from '../retention/active-policy';
@@ -19,13 +20,18 @@ export const retentionRules: readonly Rule[] = [
       const { state, situation } = view;
       if (state.primary === null) return null;
       const active = getActiveRetention(situation.record.spec, state);
-      const pending = findPendingRetention(view) ?? undefined;
+      const pending = isRetentionUnconfirmed(view)
+        ? undefined
+        : (findPendingRetention(view) ?? undefined);
       if (pending !== undefined && pending.remainingMs <= 0) return pending.policy;
       const isRecorded =
         state.retention !== undefined &&
         isSameRetention(state.retention, active) &&
         state.retention.pending === pending;
-      return isRecorded ? null : { ...active, ...(pending && { pending }) };
+      const { isUnknown } = state.retention ?? {};
+      return isRecorded
+        ? null
+        : { ...active, ...(isUnknown && { isUnknown }), ...(pending && { pending }) };
     },
     because: (retention) => describeChange(retention),
     steps: (retention, { state }) =>
