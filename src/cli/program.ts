@@ -213,6 +213,10 @@ function reportingCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Comma
         '-o, --output <FILE>',
         'output file; default: a timestamped file in the current directory',
       )
+      .option(
+        '--include-data',
+        'include statements and error details, which can contain application data',
+      )
       .action(async (cluster: string, options: ReportOptions) => {
         setExitCode(await lazyCommands.report().run(ports, cluster, options));
       }),

@@ -9,11 +9,12 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { expect } from 'chai';
 import { runCli } from '../../src/cli/main';
+import { hideApplicationData } from '../../src/cli/report/application-data';
 import { redactText, redactValue } from '../../src/cli/report/redact';
 import { createTarArchive } from '../../src/cli/report/tar';
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { portsOf, recordingOutput, running, world, type World } from '../support/cli-ports';
-import { spec } from '../support/world';
+import { spec, withReport, withState } from '../support/world';
 
 const OWNER = 'kq7-owner';
 const SECRETS = [
@@ -55,18 +56,53 @@ describe('pgswarm report', () => {
   });
   afterEach(() => rmSync(folder, { recursive: true }));
 
-  async function report(made: World): Promise<{ file: string; text: string; output: string }> {
+  async function report(
+    made: World,
+    ...flags: string[]
+  ): Promise<{ file: string; text: string; output: string }> {
     const output = recordingOutput();
     const file = join(folder, 'report.tar.gz');
-    const code = await runCli(['report', 'orders', '-o', file], portsOf(made, output));
+    const code = await runCli(['report', 'orders', '-o', file, ...flags], portsOf(made, output));
     expect(code, output.text()).to.equal(0);
     return { file, text: gunzipSync(readFileSync(file)).toString(), output: output.text() };
   }
 
   it('contains no secrets', async () => {
-    const { text } = await report(await secretWorld());
+    const { text } = await report(await secretWorld(), '--include-data');
     expect(text).to.contain('hello from the log').and.to.contain('[hidden]');
     for (const secret of SECRETS) expect(text).not.to.contain(secret);
+  });
+
+  it('contains application data only with --include-data', async () => {
+    const client = { postgres: 'ERROR', backend: 'client backend', sqlstate: '23505' };
+    const log = [
+      { ...client, message: 'raised for row1', detail: 'row2', statement: 'row3', future: 'row4' },
+      { postgres: 'LOG', backend: 'postmaster', message: 'was terminated', detail: 'row5' },
+      { postgres: 'LOG', message: 'row6 in a continuation line' },
+      { message: 'Could not load the dump', error: 'invalid value "row7"' },
+    ].map((entry) => JSON.stringify(entry));
+    const problem = { reason: 'ImportFailed', message: 'could not copy: ERROR: row8' } as const;
+    const lastLoad = { id: 'x', server: 'pg1', problem: 'the query returned row9' };
+    const base = withState(withReport(running(spec()), 'pg2', { problem }), { lastLoad });
+    const document = { spec: { backup: { drill: { query: 'select row0' } } } };
+    const situation = { ...base, record: { ...base.record, document } };
+    const logs = { 'pgswarm-orders-pg1': [...log, 'end of a long rowA"}'].join('\n') };
+    const made = { ...(await world(situation)), logs };
+    const findRows = (text: string): string[] => [...new Set(text.match(/\brow[\dA]\b/g))];
+    const { file, text, output } = await report(made);
+    expect(findRows(text)).to.deep.equal([]);
+    expect(output).not.to.match(/Could not collect (status|why)/);
+    for (const kept of ['23505', 'was terminated', 'Could not load the dump', 'could not copy']) {
+      expect(text).to.include(kept);
+    }
+    rmSync(file);
+    expect(findRows((await report(made, '--include-data')).text)).to.have.length(11);
+  });
+
+  it("keeps the inputs of a healthy cluster's decisions", () => {
+    expect(hideApplicationData(running(spec()).observation)).to.deep.equal(
+      running(spec()).observation,
+    );
   });
 
   it('creates a complete tar archive that only its owner can read', async () => {

@@ -5,11 +5,12 @@ import { errorMessage } from '../../core/errors';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { formatByteCount } from '../text/quantity-text';
-import { collectSupportBundle } from '../report/bundle';
+import { collectSupportBundle, describeApplicationData } from '../report/bundle';
 import { createTarArchive } from '../report/tar';
 
 export interface ReportOptions {
   readonly output?: string;
+  readonly includeData?: boolean;
 }
 
 export async function run(
@@ -18,7 +19,8 @@ export async function run(
   options: ReportOptions,
 ): Promise<ExitCode> {
   const { output, now } = ports;
-  const { files, missing } = await collectSupportBundle(ports, cluster);
+  const includesData = options.includeData ?? false;
+  const { files, missing } = await collectSupportBundle(ports, cluster, includesData);
   const name = `pgswarm-report-${cluster}-${formatFileTimestamp(now())}`;
   const file = options.output ?? `${name}.tar.gz`;
   const archiveEntries = files.map(({ path, text }) => ({ path: `${name}/${path}`, text }));
@@ -26,7 +28,7 @@ export async function run(
   write(file, packed);
   for (const each of missing) output.note(`Could not collect ${each}`);
   output.print(`${file}: ${files.length} files, ${formatByteCount(packed.length)}`);
-  output.note('Passwords and keys are redacted. Review the logs in the bundle before sharing it.');
+  output.note(`Passwords and keys are redacted. ${describeApplicationData(includesData)}`);
   return EXIT_SUCCESS;
 }
 

@@ -28,17 +28,18 @@ export async function run(
   const isRacing = decide(first.situation).rule === 'rollback-catch-up';
   const loaded = isRacing ? await loadCluster(ports, cluster) : first;
   const { output } = ports;
-  if (format !== undefined) {
-    output.print(serializeOutput(buildExplanation(loaded), format));
-    return EXIT_SUCCESS;
-  }
+  if (format === undefined) printExplanation(loaded, output);
+  else output.print(serializeOutput(buildExplanation(loaded), format));
+  return EXIT_SUCCESS;
+}
+
+export function printExplanation(loaded: LoadedCluster, output: CliOutput): void {
   output.print(output.paint('strong', wrapText('Eligible for switchover:', 0)));
   for (const line of serverLines(loaded, output)) output.print(line);
   for (const line of failoverLines(loaded, output)) output.print(line);
   output.print('');
   for (const line of decisionLines(loaded, output)) output.print(line);
   if (loaded.operatorError !== null) output.note(`\n${wrapText(loaded.operatorError, 0)}`);
-  return EXIT_SUCCESS;
 }
 
 function buildExplanation({ situation, view, status, operatorError }: LoadedCluster) {

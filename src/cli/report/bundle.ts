@@ -2,17 +2,19 @@
  * Collects a support bundle. If the data for a file cannot be collected, the error message is
  * written to that file instead.
  */
+import { buildClusterView } from '../../core/build-view';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { isEndpointService, serviceName, OPERATOR_SERVICE } from '../../core/names';
 import { type SpecRecord } from '../../core/spec/spec';
-import { readSpec, readState, loadCluster } from '../cluster';
-import { run as why } from '../commands/why';
+import { readSpec, readState, loadCluster, type LoadedCluster } from '../cluster';
+import { printExplanation } from '../commands/why';
 import { loadEventHistory } from '../history';
 import { readServiceLog } from '../operator/log-stream';
 import { formatJson, plainTextStyler, serializeOutput, type CliOutput } from '../text/output';
 import { type CliPorts } from '../ports';
 import { formatClusterStatus } from '../text/status-text';
 import { version } from '../../adapters/version';
+import { hideApplicationData, hideApplicationDataInLog } from './application-data';
 import { redactText, redactValue } from './redact';
 import { type TarFile } from './tar';
 
@@ -35,10 +37,11 @@ const LOG_LINES = 2_000;
 export async function collectSupportBundle(
   ports: CliPorts,
   cluster: string,
+  includesData: boolean,
 ): Promise<SupportBundle> {
   const known = await knownSecrets(ports, cluster);
   const collected = await Promise.all(
-    (await listBundleEntries(ports, cluster)).map(async ({ path, collect }) => {
+    (await listBundleEntries(ports, cluster, includesData)).map(async ({ path, collect }) => {
       try {
         return {
           path,
@@ -54,7 +57,7 @@ export async function collectSupportBundle(
   const missing = collected.flatMap(({ path, problem }) =>
     problem === null ? [] : [`${path}: ${problem}`],
   );
-  const readme = { path: 'README.txt', text: renderReadme(ports, cluster, missing) };
+  const readme = { path: 'README.txt', text: renderReadme(ports, cluster, missing, includesData) };
   return { files: [readme, ...collected], missing };
 }
 
@@ -88,13 +91,25 @@ async function knownSecrets(ports: CliPorts, cluster: string): Promise<readonly 
 async function listBundleEntries(
   ports: CliPorts,
   cluster: string,
+  includesData: boolean,
 ): Promise<readonly BundleEntry[]> {
   const access = ports.connect();
-  const record = await unlessTransient(async () => (await readSpec(access.store, cluster)).value);
-  const state = once(async () => (await readState(access.store, cluster))?.value ?? null);
-  const known = once(() => loadCluster(ports, cluster));
-  const log = (service: string) => async (): Promise<string> =>
-    (await readServiceLog(ports, service, LOG_LINES)).join('\n');
+  const filter = <T>(value: T): T => (includesData ? value : hideApplicationData(value));
+  const record = await unlessTransient(async () =>
+    filter((await readSpec(access.store, cluster)).value),
+  );
+  const state = async (): Promise<unknown> =>
+    filter((await readState(access.store, cluster))?.value ?? null);
+  // The text files are formatted from filtered data, because their own colons introduce no cause.
+  const known = once(async (): Promise<LoadedCluster> => {
+    const { view, ...rest } = await loadCluster(ports, cluster);
+    const loaded = filter(rest);
+    return { ...loaded, view: buildClusterView(loaded.situation, filter(view.state)) };
+  });
+  const log = (service: string) => async (): Promise<string> => {
+    const lines = await readServiceLog(ports, service, LOG_LINES);
+    return (includesData ? lines : lines.map(hideApplicationDataInLog)).join('\n');
+  };
   const facts = await access.facts(cluster);
   const services = (await unlessTransient(() => access.observe(cluster)))?.services ?? [];
   const endpoints = services.map(({ name }) => name).filter(isEndpointService);
@@ -103,10 +118,12 @@ async function listBundleEntries(
       formatClusterStatus(await known(), ports.now(), plainTextStyler),
     ),
     bundleEntry('status.json', async () => (await known()).status),
-    bundleEntry('why.txt', () => captureOutput(ports, (to) => why(to, cluster))),
+    bundleEntry('why.txt', async () => formatExplanation(ports, await known())),
     ...(record === null ? [] : specEntries(record)),
     bundleEntry('record.json', state),
-    bundleEntry('events.json', async () => (await loadEventHistory(ports, cluster, null)).entries),
+    bundleEntry('events.json', async () =>
+      filter((await loadEventHistory(ports, cluster, null)).entries),
+    ),
     bundleEntry('observation.json', async () => (await known()).situation.observation),
     bundleEntry('activity.json', async () =>
       (await known()).view.servers.map(({ name, report }) => ({
@@ -114,7 +131,7 @@ async function listBundleEntries(
         ...report?.activity,
       })),
     ),
-    bundleEntry(RECORDINGS, () => access.operator.recordings(cluster)),
+    bundleEntry(RECORDINGS, async () => filter(await access.operator.recordings(cluster))),
     ...facts.map(({ name, collect }) => bundleEntry(`docker/${name}.json`, collect)),
     ...(record?.spec.servers ?? []).map(({ name }) =>
       bundleEntry(`logs/${name}.log`, log(serviceName(cluster, name))),
@@ -154,11 +171,8 @@ function once<T>(query: () => Promise<T>): () => Promise<T> {
   return () => (cached ??= query());
 }
 
-/** Runs a pgswarm command and captures its output. */
-async function captureOutput(
-  ports: CliPorts,
-  command: (ports: CliPorts) => Promise<unknown>,
-): Promise<string> {
+/** Returns the output of `pgswarm why`. */
+function formatExplanation(ports: CliPorts, loaded: LoadedCluster): string {
   const lines: string[] = [];
   const keep = (text: string): void => void lines.push(text);
   const output: CliOutput = {
@@ -169,20 +183,26 @@ async function captureOutput(
     redraw: keep,
     paint: plainTextStyler,
   };
-  await command({ ...ports, output });
+  printExplanation(loaded, output);
   return lines.join('\n');
 }
+
+export const describeApplicationData = (includesData: boolean): string =>
+  includesData
+    ? 'The bundle contains statements and error details, which can include application data. Review it before sharing it.'
+    : 'Statements and error details are hidden. To include them, add --include-data.';
 
 function renderReadme(
   { now, user }: CliPorts,
   cluster: string,
   missing: readonly string[],
+  includesData: boolean,
 ): string {
   const lines = [
     `Support bundle for cluster ${cluster}, created by ${user} with pgswarm ${version()} at ${now().toISOString()}.`,
     '',
     'Passwords, keys and similar values have been replaced with [hidden].',
-    'Logged queries may still contain sensitive data. Review logs/ before sharing this bundle.',
+    describeApplicationData(includesData),
     ...(missing.length === 0
       ? []
       : ['', 'Files that could not be collected:', ...missing.map((each) => `- ${each}`)]),

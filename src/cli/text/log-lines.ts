@@ -29,7 +29,7 @@ export function createLineSplitter(onLine: (line: string) => void): {
 
 /** Formats a pgswarm JSON log line. Returns any other line unchanged. */
 export function formatLogLine(line: string, paint: TextStyler): string {
-  const fields = parse(line);
+  const fields = parseJsonLogLine(line);
   if (fields === null) return line;
   const { timestamp, level, message, ...others } = fields;
   const tone = TONES[stringifyField(level)];
@@ -42,7 +42,7 @@ export function formatLogLine(line: string, paint: TextStyler): string {
   return `${paint('dim', stringifyField(timestamp))}  ${styledMessage}${tail}`;
 }
 
-function parse(line: string): Readonly<Record<string, unknown>> | null {
+export function parseJsonLogLine(line: string): Readonly<Record<string, unknown>> | null {
   if (!line.startsWith('{')) return null;
   try {
     const value = JSON.parse(line) as Readonly<Record<string, unknown>>;

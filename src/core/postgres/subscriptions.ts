@@ -315,7 +315,8 @@ export function detectSubscriptionStall(
   }
   if (slot.isActive && observed.hasWorker && recentError === null) return null;
   // This may be transient, because every change of primary briefly interrupts the connection.
-  return { problem: recentError ?? NO_WORKER, mayBeTransient: true };
+  const problem = recentError === null ? NO_WORKER : `the worker failed: ${recentError}`;
+  return { problem, mayBeTransient: true };
 }
 
 /**
