@@ -120,7 +120,7 @@ export const DOCUMENTED_COMMANDS: Readonly<Record<string, readonly string[]>> = 
     'pgswarm backup orders --incremental',
     'pgswarm backup orders --plain --max-rate 50MB',
     'pgswarm backup orders --method snapshot',
-    'pgswarm backup orders --method dump --server pg2',
+    'pgswarm backup orders --method dump',
     'pgswarm backup orders --cancel',
     'pgswarm backups orders',
     'pgswarm backups orders -o json',

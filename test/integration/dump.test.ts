@@ -11,6 +11,7 @@ import {
   readdirSync,
   readFileSync,
   rmSync,
+  writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -281,7 +282,7 @@ describe('dumps', function () {
     expect(server.sql(roles)).to.equal('formerfalse guestfalse');
   });
 
-  it('contain unlogged rows on the primary, and record their omission on a standby', async () => {
+  it('contain unlogged rows on the primary, and fail on a standby', async () => {
     server.sql('create database cache');
     server.sql(
       'create unlogged table u (n serial); insert into u select from generate_series(1, 100)',
@@ -298,35 +299,51 @@ describe('dumps', function () {
       binDirectory: binDirectory!,
     });
     try {
-      const { because, omittedUnlogged } = await dump(source);
-      expect(because).to.match(/taken on a standby.*unlogged.*cache \(public.u, public.u_n_seq\)/);
-      expect(omittedUnlogged).to.deep.equal([
-        { database: 'cache', count: 2, names: ['public.u', 'public.u_n_seq'] },
-      ]);
+      expect(await dump(source).catch(errorMessage)).to.match(
+        /unlogged relations in database cache \(public.u, public.u_n_seq\).*on the primary/,
+      );
+      expect(await source.run({ kind: 'list' })).to.deep.equal({ backups: [], broken: [] });
     } finally {
       await source.end();
       standby.stop('immediate');
     }
     const { id, omittedUnlogged } = await dump();
     expect(omittedUnlogged).to.deep.equal([]);
-    await backups.run({ kind: 'load', id, database: 'cache', replace: true });
+    const load = {
+      kind: 'load',
+      id,
+      database: 'cache',
+      replace: true,
+      requiresAllRows: true,
+    } as const;
+    await backups.run(load);
     expect(server.sql('select count(*), sum(n) from u', 'cache')).to.equal('100|5050');
+    const manifest = join(server.archive, server.systemIdentifier, 'backups', id, 'backup.json');
+    const stored = JSON.parse(readFileSync(manifest, 'utf8')) as CataloguedBackup;
+    const omitted = [{ database: 'cache', count: 1, names: ['public.u'] }];
+    writeFileSync(manifest, JSON.stringify({ ...stored, omittedUnlogged: omitted }));
+    expect(await backups.run(load).catch(errorMessage)).to.match(/public\.u.*--accept-data-loss/);
+    await backups.run({ kind: 'load', id, database: 'cache', replace: true });
     server.sql('drop database cache');
   });
 
-  it('skip and report databases that are invalid or do not allow connections', async () => {
+  it('fail if a database does not allow connections, unless it is invalid or kept by a load', async () => {
     server.sql('create database half');
     // dropdb() sets this marker before it removes any files (dbcommands.c).
     server.sql("update pg_database set datconnlimit = -2 where datname = 'half'");
     server.sql('create database closed allow_connections false');
+    server.sql('create database pgswarm_kept_1 allow_connections false');
+    expect(await dump().catch(errorMessage)).to.include('do not allow connections (closed)');
+    server.sql('alter database closed allow_connections true connection limit 0');
     const { id, because } = await dump();
     expect(because).to.equal(
-      'a test; skipped databases: half (left invalid by an interrupted DROP DATABASE), closed (does not allow connections)',
+      'a test; skipped databases: half (left invalid by an interrupted DROP DATABASE), pgswarm_kept_1 (kept by an interrupted load)',
     );
     expect(await problemOf(id)).to.equal(null);
     const listed = join(server.archive, server.systemIdentifier, 'backups', id);
     const databases = readFileSync(join(listed, 'data/databases.json'), 'utf8');
-    expect(databases).to.contain('"shop"').and.not.to.contain('half');
+    expect(databases).to.contain('"closed"').and.not.to.contain('half');
+    server.sql('drop database pgswarm_kept_1');
     server.sql('drop database half');
     server.sql('drop database closed');
   });

@@ -3,6 +3,7 @@
  * explains why. The commands run against an in-memory store.
  */
 import { expect } from 'chai';
+import { buildDumpLoadInstruction } from '../../src/core/backup/load';
 import { runCli } from '../../src/cli/main';
 import { type BackupRequest, type BackupSummary } from '../../src/core/backup/types';
 import { OperatingError } from '../../src/core/errors';
@@ -680,12 +681,21 @@ describe('commands', () => {
         ...DUMP,
         id: `20261122T05${10 + n}00Z`,
       }));
-      const ran = await type(
-        `load orders ${id} --yes --accept-data-loss`,
-        withReport(pair, 'pg1', { backups }),
-        ended(null),
-      );
-      expect(ran.text).to.include(`Loaded database app from backup ${id} on pg1.`);
+      const load = async (protocol: number, flag = ''): Promise<unknown> => {
+        let requiresAllRows: true | undefined;
+        const finish = becomes(({ load: task }) => {
+          if (task === null) return {};
+          requiresAllRows = buildDumpLoadInstruction(task).requiresAllRows;
+          return { load: null, lastLoad: { id: task.request.at, server: 'pg1', problem: null } };
+        });
+        const snapshot = withReport(pair, 'pg1', { backups, protocol });
+        const { code } = await type(`load orders ${id} --yes${flag}`, snapshot, finish);
+        return [code, requiresAllRows];
+      };
+      expect(await load(20)).to.deep.equal([0, true]);
+      expect(await load(20, ' --accept-data-loss')).to.deep.equal([0, undefined]);
+      // An earlier primary would not check the dump.
+      expect(await load(19)).to.deep.equal([1, undefined]);
     });
 
     it('refuses to omit unlogged data unless the loss is accepted', async () => {

@@ -1,4 +1,5 @@
 /** SQL statements that pgswarm runs on the local server. */
+import { KEPT_DATABASE_PREFIX } from '../../core/backup/load';
 import { ENDPOINT_ROLE, PASSWORD_LOOKUP_DATABASE, REPLICATION_ROLE } from '../../core/names';
 import { STAGING_DATABASE_PREFIX } from '../../core/dump-file/sql';
 import { DATA_PARAMETERS } from '../../core/postgres/temporary-settings';
@@ -346,14 +347,17 @@ select
   split_part(current_setting('server_version'), ' ', 1) as version,
   (select sum(pg_database_size(oid))::text from pg_database) as database_bytes`;
 
+export const CLOSED_DATABASE = 'does not allow connections';
 /**
- * Lists all databases except `template0`, which is identical in every installation, and the
- * temporary ones of a load. If a database does not accept connections, the `lacking` column explains why.
+ * Lists all databases except `template0`, which is identical in every installation, and the temporary
+ * ones of a load. If a database does not accept connections, the `lacking` column explains why.
  */
 export const DATABASES_TO_DUMP_SQL = `
 select oid::text as folder, datname as name,
   case when datconnlimit = -2 then 'left invalid by an interrupted DROP DATABASE'
-       when not datallowconn then 'does not allow connections' end as lacking
+       when datallowconn then null
+       when starts_with(datname, '${KEPT_DATABASE_PREFIX}') then 'kept by an interrupted load'
+       else '${CLOSED_DATABASE}' end as lacking
   from pg_database
  where datname <> 'template0' and not starts_with(datname, '${STAGING_DATABASE_PREFIX}') order by oid`;
 export const CONNECTION_LIMIT_SQL = `

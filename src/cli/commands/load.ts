@@ -23,7 +23,7 @@ import { assertHasPrimary, assertNoConflict, submitRequest } from '../submit-req
 import { loadLocalFile } from './load-file';
 import { addOperationInProgressHint, describeDiscardedRequest, waitForCluster } from '../wait';
 import { cancelOperations } from '../../core/transitions/cancellation';
-import { PROTOCOL_0_4_0 } from '../../core/protocol';
+import { PROTOCOL_0_4_0, PROTOCOL_0_6_0 } from '../../core/protocol';
 import { type LoadDumpOptions } from './load-options';
 
 export { run as runOnPrevious } from './load-undo';
@@ -48,7 +48,12 @@ export async function run(
   const dump = requireDump(status, backup, view);
   assertNoSubscriptions(spec, database);
   const replace = options.replace ?? false;
-  const unloggedLoss = describeUnloggedDataLoss(dump, { database, replace });
+  // Only the primary has the manifest of a dump that its report omits.
+  const isLeftToPrimary =
+    dump === null && (view.primary?.lastReport?.protocol ?? 1) >= PROTOCOL_0_6_0;
+  const unloggedLoss = isLeftToPrimary
+    ? null
+    : describeUnloggedDataLoss(dump ?? { id: backup }, { database, replace });
   if (unloggedLoss !== null && options.acceptDataLoss !== true) {
     throw createCommandError(
       'LoadFailed',
@@ -64,7 +69,14 @@ export async function run(
     await requireConfirmation(ports, { warning, expectedInput: database });
   }
   const at = ports.now().toISOString();
-  const request: DumpLoadRequest = { backup, database, replace, by: ports.user, at };
+  const request: DumpLoadRequest = {
+    backup,
+    database,
+    replace,
+    ...(isLeftToPrimary && options.acceptDataLoss !== true ? { requiresAllRows: true } : {}),
+    by: ports.user,
+    at,
+  };
   await submitRequest(ports, cluster, {
     verb: 'load',
     message: `${ports.user} requested that ${describeDumpLoad(request)} be loaded`,
@@ -88,17 +100,18 @@ export async function run(
   return EXIT_SUCCESS;
 }
 
+/** Returns null if the dump may be too old for the primary's report. */
 function requireDump(
   { cluster, backups, earlierBackups = [], primary }: ClusterStatus,
   id: string,
   view: ClusterView,
-): Pick<BackupStatus, 'id' | 'omittedUnlogged'> {
+): Pick<BackupStatus, 'id' | 'omittedUnlogged'> | null {
   const found = [...backups, ...earlierBackups].find((each) => each.id === id);
   if (found === undefined) {
     const report = view.primary?.lastReport;
     const lists = [report?.backups ?? [], report?.majorUpgrade?.earlierBackups ?? []];
     // The primary refuses the load if it has no such dump.
-    if (isBackupId(id) && lists.some((each) => mayOmitDump(each, id))) return { id };
+    if (isBackupId(id) && lists.some((each) => mayOmitDump(each, id))) return null;
     const unlisted = describeUnlistedBackups(view);
     const missing = unlisted === null ? 'does not exist' : `was not found, but ${unlisted}`;
     const text = isBackupId(id)

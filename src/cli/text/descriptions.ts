@@ -118,7 +118,7 @@ export const COMMAND_DESCRIPTIONS = {
   },
   report: {
     description:
-      "Creates a support bundle with the status, the cluster file, events, the operator's observations and decisions, Docker diagnostics and recent logs. Passwords and keys are redacted, but logs can still contain data from queries.",
+      "Creates a support bundle with the status, the cluster file, events, the operator's observations and decisions, Docker diagnostics and recent logs. Passwords and keys are redacted. Statements and error details are hidden by default, because they can contain application data.",
     summary: 'create a support bundle',
     examples: ['pgswarm report orders', 'pgswarm report orders -o /tmp/orders.tar.gz'],
   },
@@ -140,7 +140,7 @@ export const COMMAND_DESCRIPTIONS = {
     examples: [
       'pgswarm backup orders',
       'pgswarm backup orders --incremental',
-      'pgswarm backup orders --method dump --server pg2',
+      'pgswarm backup orders --method dump',
       'pgswarm backup orders --method snapshot',
     ],
   },

@@ -16,13 +16,14 @@ export const FILE_LOAD_RENEWAL_MS = 30_000;
 export const FILE_LOAD_EXPIRY_MS = 2 * 60_000;
 
 export const buildDumpLoadInstruction = ({
-  request: { at, backup, database, replace },
+  request: { at, backup, database, replace, requiresAllRows },
   cancelledBy,
 }: DumpLoadTask): DumpLoadInstruction => ({
   id: at,
   backup,
   database,
   replace,
+  ...(requiresAllRows && { requiresAllRows }),
   ...(cancelledBy === undefined ? {} : { isCancelled: true }),
 });
 

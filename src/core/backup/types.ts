@@ -228,6 +228,8 @@ export interface DumpLoadRequest {
    * loaded.
    */
   readonly replace: boolean;
+  /** Whether the primary must refuse a dump that may lack unlogged rows. Ignored before 0.6.0. */
+  readonly requiresAllRows?: true;
   readonly by: string;
   /** When the load was requested (ISO 8601). This timestamp also serves as the load's ID. */
   readonly at: string;
@@ -260,7 +262,10 @@ export interface FileLoad {
 }
 
 /** Instructs the primary to load a dump. */
-export type DumpLoadInstruction = Pick<DumpLoadRequest, 'backup' | 'database' | 'replace'> & {
+export type DumpLoadInstruction = Pick<
+  DumpLoadRequest,
+  'backup' | 'database' | 'replace' | 'requiresAllRows'
+> & {
   readonly id: string;
   readonly isCancelled?: true;
   /** A dump from before this time (ISO 8601) can contain values of an earlier major version. */

@@ -49,6 +49,7 @@ export const PROTOCOL_0_4_0 = 18;
  * Release 0.6.0 added:
  *
  * - `postgres.hba` for clients on the private network of a cluster with an endpoint
+ * - `requiresAllRows` in the instruction to load a dump
  */
 export const PROTOCOL_0_6_0 = 20;
 

@@ -12,8 +12,7 @@ import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { syncDirectory, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { runPostgresClient } from '../../adapters/postgres/clients';
 import { dumpLocalDatabase, watchVerboseDump } from '../../adapters/postgres/dump-guard';
-import { DATABASES_TO_DUMP_SQL } from '../../adapters/postgres/sql';
-import { type OmittedUnloggedRelations } from '../../core/backup/types';
+import { CLOSED_DATABASE, DATABASES_TO_DUMP_SQL } from '../../adapters/postgres/sql';
 import {
   buildPgDumpArguments,
   chooseDumpCompression,
@@ -21,12 +20,11 @@ import {
   LOCK_WAIT_TIMEOUT_MS,
   type DumpPlan,
 } from '../../core/backup/dump';
-import { errorMessage } from '../../core/errors';
-import { formatNameList } from '../../core/postgres/contents';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { type ServerEnvironment } from '../../core/postgres/settings';
 import { BACKUP_DATA_DIRECTORY } from './catalogue';
 import { type BackupOutput, type BackupContext } from './backup-context';
-import { describeStandbyPosition, findUnloggedRelations } from './standby-dump';
+import { assertNoUnloggedRelations, describeStandbyPosition } from './standby-dump';
 import { dumpEachDatabase, type DatabaseRow } from './dump-databases';
 
 export const DUMP_GLOBALS_FILE = 'globals.sql';
@@ -51,35 +49,53 @@ export async function writeDump(directory: string, context: BackupContext): Prom
   const { majorVersion } = machine;
   const compression = chooseDumpCompression(order.compression, majorVersion);
   const standby = await describeStandbyPosition(source);
-  const unlogged = new Map<string, readonly OmittedUnloggedRelations[]>();
+  const list = async (): Promise<readonly DatabaseRow[]> => {
+    signal.throwIfAborted();
+    return await source.connection.query<DatabaseRow>(DATABASES_TO_DUMP_SQL, {
+      timeoutMs: TIMEOUT_MS,
+    });
+  };
+  assertNoneClosed(await list());
   const seen = await dumpEachDatabase({
-    list: async () => {
-      signal.throwIfAborted();
-      return await source.connection.query<DatabaseRow>(DATABASES_TO_DUMP_SQL, {
-        timeoutMs: TIMEOUT_MS,
-      });
-    },
+    list,
     dump: async ({ folder, name }) => {
       const plan = { directory: join(data, folder), database: name, jobs: DUMP_PARALLEL_JOBS };
+      if (standby !== null) await assertNoUnloggedRelations(source, name);
       await dumpDatabase({ ...plan, compression, majorVersion }, context).finally(() =>
         signal.throwIfAborted(),
       );
-      if (standby !== null) unlogged.set(folder, await findUnloggedRelations(source, name));
+      // A table may have been created before pg_dump took its snapshot.
+      if (standby !== null) await assertNoUnloggedRelations(source, name);
     },
     discard: async ({ folder }) => await removeLargeTree(join(data, folder)),
     onProgress: (share) => onProgress({ percent: Math.floor(share * 100), bytes: 0 }),
   });
+  assertNoneClosed(seen);
   const dumped = seen.flatMap(({ folder, name, lacking }) =>
     lacking === null ? { folder, name } : [],
   );
-  const omittedUnlogged = dumped.flatMap(({ folder }) => unlogged.get(folder) ?? []);
   await writeFileDurably(
     join(data, DUMP_DATABASE_LIST_FILE),
     `${JSON.stringify(dumped, null, 2)}\n`,
   );
   await syncDirectory(data);
-  const remark = describeOmissions(seen, standby, omittedUnlogged);
-  return { wal: null, format: 'plain', compression, known: new Map(), omittedUnlogged, ...remark };
+  const remark = describeOmissions(seen, standby);
+  return {
+    wal: null,
+    format: 'plain',
+    compression,
+    known: new Map(),
+    omittedUnlogged: [],
+    ...remark,
+  };
+}
+
+/** A dump without a database's rows would let retention delete the dumps that have them. */
+function assertNoneClosed(databases: readonly DatabaseRow[]): void {
+  const names = databases.flatMap(({ name, lacking }) => (lacking === CLOSED_DATABASE ? name : []));
+  if (names.length === 0) return;
+  const message = `the dump would omit databases that do not allow connections (${names.join(', ')}). Take a base backup, or admit only superusers with ALTER DATABASE … ALLOW_CONNECTIONS true CONNECTION LIMIT 0`;
+  throw new OperatingError('refused', 'BackupFailed', message);
 }
 
 /**
@@ -115,17 +131,12 @@ async function dumpDatabase(plan: DumpPlan, { source, signal }: BackupContext): 
 function describeOmissions(
   seen: readonly DatabaseRow[],
   standby: string | null,
-  unlogged: readonly OmittedUnloggedRelations[],
 ): Pick<BackupOutput, 'remark'> {
   const skipped = seen.flatMap(({ name, lacking }) =>
     lacking === null ? [] : [`${name} (${lacking})`],
   );
-  const relations = unlogged.map((each) => `${each.database} (${formatNameList(each)})`);
   const remarks = [
     ...(standby === null ? [] : [standby]),
-    ...(relations.length === 0
-      ? []
-      : [`omitted data from unlogged relations in ${relations.join(', ')}`]),
     ...(skipped.length === 0 ? [] : [`skipped databases: ${skipped.join(', ')}`]),
   ];
   return remarks.length === 0 ? {} : { remark: remarks.join('; ') };

@@ -24,7 +24,7 @@ import { withLocalConnection } from '../../adapters/postgres/local-connection';
 import { IS_READ_ONLY_SQL } from '../../adapters/postgres/sql';
 import { subscriptionSlotName } from '../../adapters/postgres/subscriptions';
 import { isDatabaseTocEntry, parseTocEntry } from '../../core/backup/dump';
-import { describeDumpLoad } from '../../core/backup/load';
+import { describeDumpLoad, describeUnloggedDataLoss } from '../../core/backup/load';
 import { type DumpLoadInstruction } from '../../core/backup/types';
 import { buildDropDatabaseSql, STAGING_DATABASE_PREFIX } from '../../core/dump-file/sql';
 import { listStatements } from '../../core/dump-file/sql-scanner';
@@ -84,6 +84,10 @@ export async function loadDump(
   try {
     const data = join(lease.chain[0]?.directory ?? '', BACKUP_DATA_DIRECTORY);
     const folder = await findDatabaseFolder(data, order, refuse);
+    const loss = describeUnloggedDataLoss(await catalogue.get(order.backup), order);
+    if (loss !== null && order.requiresAllRows === true) {
+      refuse('MethodUnsuitable', `${loss} To load it anyway, add --accept-data-loss`);
+    }
     if ((await queryRows(runner, ADMIN_DATABASE, IS_READ_ONLY_SQL)).length > 0) {
       refuse(
         'NoRoom',

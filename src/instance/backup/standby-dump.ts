@@ -1,10 +1,7 @@
-/**
- * Identifies the data that is missing from a dump taken on a standby: recent commits and unlogged
- * relations.
- */
+/** A standby lacks recent commits, which a dump records, and unlogged rows, which make it fail. */
 import { withLocalConnection } from '../../adapters/postgres/local-connection';
-import { type OmittedUnloggedRelations } from '../../core/backup/types';
-import { MAX_LISTED_NAMES } from '../../core/postgres/contents';
+import { OperatingError } from '../../core/errors';
+import { formatNameList, MAX_LISTED_NAMES } from '../../core/postgres/contents';
 import { type TruncatedNameList } from '../../core/postgres/types';
 import { type BackupSource } from './backup-context';
 
@@ -34,16 +31,18 @@ export async function describeStandbyPosition({
   return `taken on a standby that had replayed up to ${row.lsn}${time}`;
 }
 
-/** Finds unlogged relations, whose data pg_dump silently skips on a standby. */
-export async function findUnloggedRelations(
+/** On a standby, pg_dump silently skips the data of unlogged relations. */
+export async function assertNoUnloggedRelations(
   { machine: { socketDirectory, port } }: BackupSource,
   database: string,
-): Promise<readonly OmittedUnloggedRelations[]> {
-  return await withLocalConnection({ socketDirectory, port, database }, async (connection) => {
-    const rows = await connection.query<TruncatedNameList>(UNLOGGED_RELATIONS_SQL, {
+): Promise<void> {
+  const [found] = await withLocalConnection({ socketDirectory, port, database }, (connection) =>
+    connection.query<TruncatedNameList>(UNLOGGED_RELATIONS_SQL, {
       values: [MAX_LISTED_NAMES],
       timeoutMs: TIMEOUT_MS,
-    });
-    return rows.map((row) => ({ database, ...row }));
-  });
+    }),
+  );
+  if (found === undefined) return;
+  const message = `a standby has no data for the unlogged relations in database ${database} (${formatNameList(found)}). Take the dump on the primary, by omitting --server or the schedule's server`;
+  throw new OperatingError('refused', 'BackupFailed', message);
 }

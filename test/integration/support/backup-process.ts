@@ -30,6 +30,7 @@ export type Order =
       readonly id: string;
       readonly database: string;
       readonly replace?: boolean;
+      readonly requiresAllRows?: true;
     }
   | { readonly kind: 'materialise'; readonly id: string; readonly destination: string };
 

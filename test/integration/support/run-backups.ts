@@ -46,8 +46,14 @@ async function carryOut(
     case 'verify':
       return await verifyBackup(order.id, { catalogue, binDirectory, machine, signal });
     case 'load': {
-      const { id: backup, database, replace = false } = order;
-      const load = { id: '2026-11-21T18:00:00.000Z', backup, database, replace };
+      const { id: backup, database, replace = false, requiresAllRows } = order;
+      const load = {
+        id: '2026-11-21T18:00:00.000Z',
+        backup,
+        database,
+        replace,
+        ...(requiresAllRows && { requiresAllRows }),
+      };
       const onProgress = (): void => undefined;
       await loadDump(load, {
         catalogue,
