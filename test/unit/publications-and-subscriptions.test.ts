@@ -245,7 +245,7 @@ const STANDSTILLS: readonly {
   {
     what: "PostgreSQL's error message",
     recentError: 'duplicate key',
-    problem: /^duplicate key$/,
+    problem: /^the worker failed: duplicate key$/,
     mayBeTransient: true,
   },
   {
