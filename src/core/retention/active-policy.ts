@@ -109,8 +109,9 @@ export function findPendingRetention({ situation, state }: ClusterView): Pending
  */
 export function isRetentionUnconfirmed({ situation, state }: ClusterView): boolean {
   const { spec, document } = situation.record;
-  if (state.retention?.isUnknown !== true || !hasRetentionRules(spec.backup.retention))
-    {return false;}
+  if (state.retention?.isUnknown !== true || !hasRetentionRules(spec.backup.retention)) {
+    return false;
+  }
   const file = (document as Partial<PostgresCluster>).spec;
   return file !== undefined && file.backup?.retention === undefined;
 }
