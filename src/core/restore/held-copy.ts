@@ -58,5 +58,9 @@ export function describeCopyHold(view: ClusterView): string | null {
     ...listSchedulers(postgres).map((name) => `the jobs of ${name}`),
   ];
   if (!isHeldCopy(view) || held.length === 0) return null;
-  return `This cluster is a restored copy, so it does not run ${held.join(' or ')}. If it replaces the original cluster, set spec.bootstrap.replacesOriginal to true and apply the file.`;
+  const slots =
+    subscriptions.length === 0
+      ? ''
+      : " Unless this cluster has the original's name, first remove each restored subscription and truncate its tables, because it needs a new slot.";
+  return `This cluster is a restored copy, so it does not run ${held.join(' or ')}. If it replaces the original cluster, set spec.bootstrap.replacesOriginal to true and apply the file.${slots}`;
 }
