@@ -3,9 +3,10 @@ import { withLoginRules } from '../core/assignment';
 import { type ClientGroup } from '../core/endpoint/clients';
 import { describeBypassingClients, hasBypassableRules } from '../core/endpoint/private-network';
 import { errorMessage } from '../core/errors';
-import { networkName } from '../core/names';
+import { CONTROL_NETWORK, networkName } from '../core/names';
+import { type ObservedNetwork } from '../core/observation';
 import { judgeLogin } from '../core/postgres/hba-admission';
-import { describeLockouts, listClientRules } from '../core/postgres/lockouts';
+import { describeLockouts, describePsqlLockout, listClientRules } from '../core/postgres/lockouts';
 import { type ClusterView } from '../core/situation';
 import { type SpecChangeImpact } from '../core/spec/change-impacts';
 import { type Spec } from '../core/spec/spec';
@@ -19,8 +20,11 @@ export async function forecastLockouts(
   ports: CliPorts,
   before: Spec,
   after: Spec,
+  networks: readonly ObservedNetwork[],
 ): Promise<readonly SpecChangeImpact[]> {
+  const { subnets = [] } = networks.find(({ name }) => name === CONTROL_NETWORK) ?? {};
   const texts = [
+    ...subnets.flatMap((subnet) => describePsqlLockout(before, after, subnet) ?? []),
     ...(await describeRejectedSessions(ports, before, after)),
     ...(await describeEndOfBypass(ports, before, after)),
   ];

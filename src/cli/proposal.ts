@@ -73,7 +73,7 @@ export async function buildSpecProposal(
   const proposed = await retryDuringElection(ports, () => withDataVersion(store, declared, record));
   const proposal = { ...compare(record, proposed), nodes };
   if (proposal.outcome !== 'changed') return proposal;
-  const lockouts = await forecastLockouts(ports, record.spec, proposed.spec);
+  const lockouts = await forecastLockouts(ports, record.spec, proposed.spec, swarm.networks);
   const consequences = [...staleFileWarnings(file, record), ...proposal.consequences, ...lockouts];
   return { ...proposal, consequences };
 }

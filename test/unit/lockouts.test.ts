@@ -75,7 +75,7 @@ describe('the forecast of lockouts', () => {
     };
   }
   const forecast = async (after: Spec, clients: OperatorClient['clients']) =>
-    (await forecastLockouts(await portsWith(clients), spec(), after)).map(({ text }) => text);
+    (await forecastLockouts(await portsWith(clients), spec(), after, [])).map(({ text }) => text);
   const answer = () => Promise.resolve({ groups: [GROUP], unread: [] });
   const fail = () => Promise.reject(new Error('timeout'));
 
@@ -89,6 +89,27 @@ describe('the forecast of lockouts', () => {
       `tls.mode ${sessions}`,
     ]);
     expect(await forecast(withHba('host all web all scram-sha-256'), answer)).to.deep.equal([]);
+  });
+
+  it("says if the rules reject pgswarm psql, which connects from the operators' network", async () => {
+    const ports = await portsWith(() => Promise.resolve({ groups: [], unread: [] }));
+    const networks = [
+      {
+        ...running().observation.swarm!.networks[0]!,
+        name: 'pgswarm_control',
+        subnets: ['10.0.1.0/24'],
+      },
+    ];
+    const forecastFor = async (range: string): Promise<readonly string[]> => {
+      const after = withHba(`host all all ${range} scram-sha-256`);
+      return (await forecastLockouts(ports, withHba(ALLOW), after, networks)).map(
+        ({ text }) => text,
+      );
+    };
+    expect(await forecastFor('192.168.0.0/24')).to.deep.equal([
+      'postgres.hba will lock out pgswarm psql, unless you add --superuser, because it connects from 10.0.1.0/24',
+    ]);
+    expect(await forecastFor('10.0.0.0/8')).to.deep.equal([]);
   });
 
   it('says so if the sessions cannot be read, unless the rules are unchanged', async () => {

@@ -30,6 +30,18 @@ export function describeLockouts(spec: Spec, clients: readonly ClientGroup[]): r
   return [...lines.slice(0, MAX_LISTED_GROUPS), rest];
 }
 
+/** `pgswarm psql` connects from the operators' network, which users do not think of as a client. */
+export function describePsqlLockout(before: Spec, after: Spec, subnet: string): string | null {
+  const isRejected = (spec: Spec): boolean => {
+    const { owner: role, database } = spec.postgres;
+    const login = { role, database, address: subnet, isEncrypted: true };
+    return judgeLogin(listClientRules(spec), login) === 'rejected';
+  };
+  return isRejected(after) && !isRejected(before)
+    ? `postgres.hba will lock out pgswarm psql, unless you add --superuser, because it connects from ${subnet}`
+    : null;
+}
+
 const describeGroup = (group: ClientGroup): string =>
   `${formatCount(group.count, 'session')} of role ${quoteForMessage(group.role)} in database ${quoteForMessage(group.database)} ` +
   `from ${group.address ?? 'an unknown address'} (${group.isThroughEndpoint ? 'through an endpoint' : 'direct'}, ${group.isEncrypted ? 'with' : 'without'} TLS)`;
