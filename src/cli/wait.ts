@@ -214,7 +214,10 @@ export async function waitUntilReady(
         const blocking = findBlockingCondition(status);
         // After an edit, the refusal may still be that of the previous file.
         if (blocking?.reason === 'RestoreRefused' && generation === 1) return blocking;
-        return afterGracePeriod(blocking, getServerState(status, status.declaredPrimary));
+        const problem = afterGracePeriod(blocking, getServerState(status, status.declaredPrimary));
+        if (problem?.reason !== 'PrimaryDiverged') return problem;
+        const message = `the file has been applied, and its other changes take effect, but ${problem.message}`;
+        return { ...problem, message };
       },
     });
     for (const line of [...formatImport(status), ...formatMajorUpgrade(status)]) {

@@ -21,9 +21,11 @@ import { type Spec, type SpecRecord } from '../../src/core/spec/spec';
 import { validateSubmittedDocument } from '../../src/operator/validate-spec';
 import { portsOf, recordingOutput, running, world, type World } from '../support/cli-ports';
 import { document, server, withDirectAccess } from '../support/documents';
+import { withState } from '../support/world';
 
 type File = NonNullable<Parameters<typeof document>[0]>;
 
+const NOW = '2026-01-01T00:00:00.000Z';
 const SUBNET = '10.0.200.0/24';
 const WITH_PORTS = [server('pg1', 'n1', 5440), server('pg2', 'n2', 5440)];
 const specOf = (changes: File = {}): Spec => applySpecDefaults(document(changes));
@@ -105,6 +107,27 @@ describe('the ports of a new cluster', () => {
     const text = await pgswarm(swarm, 'apply -f FILE', { endpoint: { port: 6432 } });
     expect(text).to.match(/spec\.tls\.mode +offered → required/);
     expect(text).to.include("the endpoint's port 6432 will be published");
+  });
+});
+
+describe('an edit after a failover', () => {
+  useDirectory();
+
+  it('is planned to take effect, although the primary differs from the file', async () => {
+    const override = {
+      number: 1,
+      declared: 'pg1',
+      from: 'pg1',
+      to: 'pg2',
+      reason: 'failover',
+      at: NOW,
+    };
+    const failedOver = running(specOf({ primary: 'pg2' }));
+    const record = { ...failedOver.record, spec: specOf() };
+    const swarm = await world(withState({ ...failedOver, record }, { override }));
+    const text = await pgswarm(swarm, 'plan -f FILE', { switchover: { timeout: '20s' } });
+    expect(text).to.include('The change will take effect as soon as it is applied.');
+    expect(text).to.match(/will still differ from the file:\s+pg2 is the primary instead of pg1/);
   });
 });
 

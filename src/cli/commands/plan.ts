@@ -160,11 +160,10 @@ function printPlan(ports: CliPorts, proposal: SpecProposal, plan: Reconciliation
       '\nThis plan assumes empty volumes. If they contain data, it will be reused, not reinitialized.',
     );
   }
-  if (plan.lines.length === 0 && isSteady(plan)) {
-    const hasChanged = proposal.changes.length > 0;
-    output.print(
-      hasChanged ? 'The change will take effect as soon as it is applied.' : 'Nothing to do.',
-    );
+  if (plan.lines.length === 0 && !isBlocked(plan)) {
+    if (proposal.changes.length > 0)
+      {output.print('The change will take effect as soon as it is applied.');}
+    else if (isSteady(plan)) output.print('Nothing to do.');
   }
   if (!isSteady(plan)) showWaiting(ports, plan);
   if (plan.writeGap !== null) output.print(`\nExpected write downtime: ${plan.writeGap}.`);
@@ -176,13 +175,16 @@ function printPlan(ports: CliPorts, proposal: SpecProposal, plan: Reconciliation
  * Prints every problem that would remain after the planned steps, because each of them prevents the
  * cluster from converging.
  */
-function showWaiting(ports: CliPorts, { lines, end }: ReconciliationPlan): void {
+function showWaiting(ports: CliPorts, plan: ReconciliationPlan): void {
+  const { lines, end } = plan;
   const { print } = ports.output;
-  print(
-    lines.length === 0
-      ? 'The operator cannot proceed yet:'
-      : '\nAfter these steps, the operator will have to wait because:',
-  );
+  if (!isBlocked(plan)) print('\nThe cluster will still differ from the file:');
+  else
+    {print(
+      lines.length === 0
+        ? 'The operator cannot proceed yet:'
+        : '\nAfter these steps, the operator will have to wait because:',
+    );}
   for (const { rule, because } of end.findings) {
     print(wrapText(because, 2) + formatRuleIdSuffix(ports, rule));
   }
@@ -190,6 +192,10 @@ function showWaiting(ports: CliPorts, { lines, end }: ReconciliationPlan): void 
 
 const isSteady = ({ end }: ReconciliationPlan): boolean =>
   end.findings.length === 0 || end.rule === 'delete-records';
+
+/** A primary that differs from the declared one does not hold back other changes. */
+const isBlocked = (plan: ReconciliationPlan): boolean =>
+  !isSteady(plan) && plan.end.findings.some(({ rule }) => rule !== 'primary-diverged');
 
 function headline({ paint }: CliOutput, { outcome, before, record }: SpecProposal): string {
   const name = paint('strong', record.spec.cluster);
