@@ -53,7 +53,7 @@ import {
   restoreDataDirectory,
   startRestoredServer,
 } from './restore/restore-copy';
-import { reconcileRoles } from './postgres/roles';
+import { lockRestoredRoles, reconcileRoles } from './postgres/roles';
 import { discardOutdatedData, takeOverSharedData } from './shared-storage/take-over';
 import {
   openArchive,
@@ -300,6 +300,13 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
     });
   },
   'leave-restored': discardRestoredData,
+  'end-inspection': async (context) => {
+    // A failure must not block the restore. The reconciler repeats the attempt and reports it.
+    await lockRestoredRoles(context).catch((error: unknown) => {
+      context.log.warn('Could not lock the removed roles', { error: errorMessage(error) });
+    });
+    await context.postgres.stop();
+  },
   'keep-restored': acceptRestoredData,
 };
 

@@ -296,7 +296,7 @@ const rows: readonly Row[] = [
       isClientAccessDisabled: true,
       markers: withCopy,
     },
-    action: { kind: 'stop' },
+    action: { kind: 'end-inspection' },
   },
   {
     name: 'an accepted copy does not start without a lease',

@@ -110,6 +110,8 @@ export type InstanceAction =
   | { readonly kind: 'cancel-upgrade' }
   /** Discard the restored data directory and reinstate the original. */
   | { readonly kind: 'leave-restored' }
+  /** Lock the removed roles that an accepted restore brought back, and stop the isolated server. */
+  | { readonly kind: 'end-inspection' }
   /** Accept the restored data directory and delete the original. */
   | { readonly kind: 'keep-restored' };
 

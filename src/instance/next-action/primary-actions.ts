@@ -33,7 +33,9 @@ export function planPrimaryActions(
   task: Extract<AssignedTask, { kind: 'primary' }>,
 ): readonly InstanceAction[] {
   const { postgres } = facts;
-  if (facts.isClientAccessDisabled && isPostgresRunning(postgres)) return [{ kind: 'stop' }];
+  if (facts.isClientAccessDisabled && isPostgresRunning(postgres)) {
+    return [{ kind: postgres.state === 'primary' ? 'end-inspection' : 'stop' }];
+  }
   switch (postgres.state) {
     case 'stopped':
       if (needsPromotion(postgres, task)) {

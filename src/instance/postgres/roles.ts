@@ -2,10 +2,11 @@
  * Creates database roles when a primary starts, and rechecks them periodically for manual changes.
  */
 import { deriveEndpointKey, deriveEndpointLogin } from '../../adapters/keys';
-import { isDatabaseMissing } from '../../adapters/postgres/declared-record';
+import { isDatabaseMissing, lockRemovedRoles } from '../../adapters/postgres/declared-record';
 import { withLocalConnection } from '../../adapters/postgres/local-connection';
 import { reconcileRotationMarkers } from '../../adapters/postgres/logins';
 import { ensureRoles } from '../../adapters/postgres/roles';
+import { StatementRunner } from '../../adapters/postgres/statement-runner';
 import { describeDeclaringCluster } from '../../core/postgres/declared-record';
 import { type ServerEnvironment } from '../../core/postgres/settings';
 import { getAssignedSettings } from './configuration';
@@ -54,6 +55,18 @@ export async function reconcileRoles(dependencies: RoleDependencies): Promise<vo
       loginsInData,
       isPasswordChanged: result.isPasswordChanged,
     });
+  });
+}
+
+/** Locks the roles that were removed from the cluster file after the recovery target. */
+export async function lockRestoredRoles({ machine, state }: RoleDependencies): Promise<void> {
+  const settings = getAssignedSettings(state);
+  const cluster = describeDeclaringCluster({ ...state.values.assignment, settings });
+  const declared = (settings.roles ?? []).map(({ name }) => name);
+  await withLocalConnection(machine, async (connection) => {
+    const changes = new StatementRunner(connection);
+    await lockRemovedRoles({ connection, changes, cluster }, declared);
+    if (changes.problems.length > 0) throw new Error(changes.problems.join('; '));
   });
 }
 

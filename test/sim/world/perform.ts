@@ -198,6 +198,7 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
   restore: notSimulated,
   'start-restored': notSimulated,
   'leave-restored': notSimulated,
+  'end-inspection': notSimulated,
   'keep-restored': notSimulated,
   'major-upgrade': notSimulated,
   'cancel-upgrade': notSimulated,
