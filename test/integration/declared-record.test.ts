@@ -19,6 +19,7 @@ import { reconcileRoles } from '../../src/instance/postgres/roles';
 import { ClusterKeys } from '../../src/instance/cluster-keys';
 import { createLogger } from 'winston';
 import { verifierMatchesPassword } from '../../src/adapters/postgres/scram';
+import { reconcileDeclaredObjects } from '../../src/adapters/postgres/declared-objects';
 import { deriveRolePassword } from '../../src/adapters/keys';
 import { Client } from 'pg';
 
@@ -141,6 +142,49 @@ describe('the record of declared objects', () => {
     expect(await apply({})).not.to.have.property('missingDatabases');
     expect(await apply({ databases: [SHOP] })).not.to.have.property('missingDatabases');
     expect(databases()).to.equal('app other shop');
+  });
+
+  it('never names a drop that a later drop of the same name may have followed', async () => {
+    const reported = async (): Promise<unknown> =>
+      (await apply({ databases: [SHOP] })).missingDatabases;
+    const dropAgain = (): void => {
+      server.sql('create database staged');
+      server.sql('alter database staged rename to shop');
+      server.sql('drop database shop');
+    };
+    await reported();
+    server.sql('drop database shop');
+    expect(await reported()).to.have.nested.property('[0].dropLsn');
+    dropAgain();
+    expect(await reported(), 'after the first drop was reported').to.deep.equal([{ name: 'shop' }]);
+    server.sql('create database shop');
+    await reported();
+    server.sql('drop database shop');
+    dropAgain();
+    expect(await reported(), 'before it was reported').to.deep.equal([{ name: 'shop' }]);
+  });
+
+  it('names a drop only while no later WAL has been recycled unread', async () => {
+    const dropWatch = new Map<number, string>();
+    const reported = async (): Promise<unknown> => {
+      const objects = { roles: [], databases: [SHOP], passwordOf: String, dropWatch };
+      const more = { ...objects, binDirectory: binDirectory! };
+      return (await reconcileDeclaredObjects(server.address, more)).missingDatabases;
+    };
+    const switchWal = (): void => void server.sql('select pg_current_xact_id(), pg_switch_wal()');
+    server.sql('create role app');
+    await reported();
+    server.sql('drop database shop');
+    const first = await reported();
+    expect(first).to.have.nested.property('[0].dropLsn');
+    switchWal();
+    server.sql('create table later ()');
+    await reported();
+    server.sql('checkpoint');
+    expect(await reported()).to.deep.equal(first);
+    switchWal();
+    server.sql('checkpoint');
+    expect(await reported()).to.deep.equal([{ name: 'shop' }]);
   });
 
   it('does not create an initial database that restored data lacks', async () => {

@@ -1727,7 +1727,7 @@ const CASES: readonly Case[] = [
     name: 'a new primary has not checked a missing database yet',
     situation: withState(pair, { missingDatabases: [{ name: 'app', dropLsn: '0/30' }] }),
     rule: 'databases-missing',
-    because: /^database app was dropped\. To recover it/,
+    because: /^database app was dropped or renamed\. To recover it .* --time TIME /,
   },
   {
     name: 'all declared databases exist',

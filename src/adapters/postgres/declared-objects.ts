@@ -18,13 +18,18 @@ import { errorMessage } from '../../core/errors';
 import { LOGIN_DISABLED_MARKER } from '../../core/postgres/logins';
 import { DISABLE_TIMESCALEDB_SQL } from '../../core/postgres/timescaledb';
 import { type DatabaseSpec, type RoleSpec } from '../../core/spec/spec';
-import { lockRemovedRoles, recordDatabases, type RecordSession } from './declared-record';
+import {
+  lockRemovedRoles,
+  recordDatabases,
+  type DropSearchOptions,
+  type RecordSession,
+} from './declared-record';
 import { queryRows, StatementRunner } from './statement-runner';
 import { withLocalConnection, type LocalPostgresAddress } from './local-connection';
 import { verifierMatchesPassword, buildScramVerifier } from './scram';
 import { LIST_DATABASES_SQL, LIST_EXTENSIONS_SQL, quotePgIdentifier, LIST_ROLES_SQL } from './sql';
 
-export interface DeclaredDatabaseObjects {
+export interface DeclaredDatabaseObjects extends DropSearchOptions {
   readonly roles: readonly RoleSpec[];
   readonly databases: readonly DatabaseSpec[];
   /** Returns the password that pgswarm assigns to a role. */
@@ -35,8 +40,6 @@ export interface DeclaredDatabaseObjects {
    */
   readonly keepsPasswords?: boolean;
   readonly cluster?: DeclaringCluster;
-  /** The location of pg_waldump, which finds the point at which a database was dropped. */
-  readonly binDirectory?: string;
 }
 
 export interface ObjectReconciliationResult {
@@ -119,17 +122,17 @@ export async function reconcileDeclaredObjects(
 async function ensureDatabases(
   address: LocalPostgresAddress,
   session: RecordSession,
-  { databases: declared, binDirectory }: DeclaredDatabaseObjects,
+  { databases: declared, ...search }: DeclaredDatabaseObjects,
 ): Promise<readonly MissingDatabase[]> {
   const { connection, changes } = session;
   // A database that is dropped after this query is not created, because it appears to exist.
   const observedDatabases = await queryRows<ObservedDatabase>(connection, LIST_DATABASES_SQL);
-  const missing = await recordDatabases(session, namesOf(declared), binDirectory);
+  const missing = await recordDatabases(session, namesOf(declared), search);
   const databases = declared.filter((database) => found(missing, database) === undefined);
   for (const database of databases) {
     const observed = found(observedDatabases, database);
     await changes.runEach(buildDatabaseStatements(database, observed));
-    if (observed === undefined) await recordDatabases(session, namesOf(declared), binDirectory);
+    if (observed === undefined) await recordDatabases(session, namesOf(declared), search);
     await changes.runInTransaction(buildDatabaseSettingStatements(database, observed));
     changes.problems.push(
       ...[describeLocaleMismatch(database, observed)].filter((each) => each !== null),

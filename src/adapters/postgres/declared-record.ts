@@ -12,6 +12,7 @@ import {
   SUPERUSER,
   type DeclarationRecord,
   type DeclaringCluster,
+  type RecordedDatabase,
 } from '../../core/postgres/declared-record';
 import { normalizeLsn, type Lsn } from '../../core/postgres/lsn';
 import { type MissingDatabase } from '../../core/postgres/types';
@@ -24,6 +25,13 @@ export interface RecordSession {
   readonly connection: LocalConnection;
   readonly changes: StatementRunner;
   readonly cluster: DeclaringCluster;
+}
+
+export interface DropSearchOptions {
+  /** The location of pg_waldump, which finds the point at which a database was dropped. */
+  readonly binDirectory?: string;
+  /** For the OID of each dropped database, the WAL segment at which the last search started. */
+  readonly dropWatch?: Map<number, string>;
 }
 
 async function readRecord(
@@ -76,7 +84,7 @@ export async function isDatabaseMissing(
 export async function recordDatabases(
   { connection, changes, cluster }: RecordSession,
   declared: readonly string[],
-  binDirectory: string | undefined,
+  options: DropSearchOptions,
 ): Promise<readonly MissingDatabase[]> {
   const { roles, record: before } = await readRecord(connection, cluster);
   const observed = await queryRows<ObservedDatabase>(connection, LIST_DATABASES_SQL);
@@ -85,12 +93,12 @@ export async function recordDatabases(
   for (const name of new Set([cluster.database, ...declared])) {
     const entry = findRecordedDatabase(name, before, observed, cluster);
     if (entry === null) continue;
-    const { oid, dropLsn } = entry;
-    if (exists(name) || oid === null || dropLsn !== undefined || binDirectory === undefined) {
+    if (exists(name) || entry.oid === null || entry.dropLsn === null) {
       databases.push(entry);
       continue;
     }
-    const found = await findDropLsn(connection, oid, binDirectory).catch((error: unknown) => {
+    const others = before.databases.filter((each) => each.name !== name);
+    const found = await findDropLsn(connection, entry, others, options).catch((error: unknown) => {
       changes.problems.push(`could not find the drop of database ${name}: ${errorMessage(error)}`);
       return null;
     });
@@ -103,6 +111,8 @@ export async function recordDatabases(
   return listMissingDatabases(record, observed);
 }
 
+const TIMELINE_DIGITS = 8;
+
 /** Lists the newest segments first, without those that are reserved for future use. */
 const RECENT_SEGMENTS_SQL = `
 select current_setting('data_directory') as directory, name from pg_ls_waldir()
@@ -113,25 +123,48 @@ select current_setting('data_directory') as directory, name from pg_ls_waldir()
 /**
  * Finds the record with which DROP DATABASE removed the files. A recovery to that record stops just
  * before the command (`restore/stop-point.ts`), and so includes the database's last commit.
+ *
+ * The WAL does not name the database, which may have been recreated under an unknown OID and dropped
+ * again. The result is therefore null unless all later WAL has been read, and drops only `others`.
  */
 async function findDropLsn(
   connection: LocalConnection,
-  oid: number,
-  binDirectory: string,
+  { oid, dropLsn }: RecordedDatabase,
+  others: readonly RecordedDatabase[],
+  { binDirectory, dropWatch }: DropSearchOptions,
 ): Promise<Lsn | null> {
-  const pattern = new RegExp(`lsn: ([0-9A-F]+/[0-9A-F]+),.* desc: DROP dir .*/${oid}\\b`);
   const segments = await queryRows<{ directory: string; name: string }>(
     connection,
     RECENT_SEGMENTS_SQL,
   );
+  const newest = segments[0]?.name;
+  if (oid === null || binDirectory === undefined || newest === undefined) return null;
+  const watched = dropWatch?.get(oid);
+  dropWatch?.delete(oid);
   for (const { directory, name } of segments) {
-    const found: string[] = [];
-    const options = ['--rmgr=Database', join(directory, 'pg_wal', name)];
-    await runPgWaldump(options, { binDirectory }, (line) => {
-      found.push(...(pattern.exec(line)?.slice(1) ?? []));
-    });
-    const last = found.at(-1);
-    if (last !== undefined) return normalizeLsn(last);
+    const drops = await listDrops(join(directory, 'pg_wal', name), binDirectory);
+    const last = drops.findLast((drop) => others.every((other) => other.oid !== drop.oid));
+    if (last !== undefined && last.oid !== oid) return null;
+    const isWatched = name === watched && name.startsWith(newest.slice(0, TIMELINE_DIGITS));
+    const found = last?.lsn ?? (isWatched ? dropLsn : null);
+    if (found == null) continue;
+    dropWatch?.set(oid, newest);
+    return found;
   }
   return null;
+}
+
+interface Drop {
+  readonly oid: number;
+  readonly lsn: Lsn;
+}
+
+async function listDrops(segment: string, binDirectory: string): Promise<readonly Drop[]> {
+  const drops: Drop[] = [];
+  await runPgWaldump(['--rmgr=Database', segment], { binDirectory }, (line) => {
+    const [, lsn, oid] =
+      /lsn: ([0-9A-F]+\/[0-9A-F]+),.* desc: DROP dir \d+\/(\d+)/.exec(line) ?? [];
+    if (lsn !== undefined) drops.push({ oid: Number(oid), lsn: normalizeLsn(lsn) });
+  });
+  return drops;
 }

@@ -4,9 +4,10 @@ import { formatNameList } from './contents';
 import { buildDatabaseStatements } from './declared';
 import { type MissingDatabase } from './types';
 
-const summarizeMissingDatabase = ({ name, dropLsn, existing }: MissingDatabase): string =>
+/** Has no recovery command, because an event outlives the next drop. */
+export const summarizeMissingDatabase = ({ name, dropLsn, existing }: MissingDatabase): string =>
   existing === undefined
-    ? `database ${name} was ${dropLsn === undefined ? 'dropped or renamed' : 'dropped'}`
+    ? `database ${name} was ${dropLsn === undefined ? 'dropped or renamed' : `dropped at ${dropLsn}`}`
     : `the restored or imported data has no database ${name}`;
 
 export function describeMissingDatabase(missing: MissingDatabase, spec: Spec): string {

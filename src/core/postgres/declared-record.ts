@@ -60,7 +60,7 @@ export interface RecordedDatabase {
   readonly name: string;
   /** Null if the restored or imported data should have contained the database. */
   readonly oid: number | null;
-  /** The WAL record of the DROP DATABASE. Null if it was not found, and absent until the search. */
+  /** The WAL record of the latest DROP DATABASE. Null if uncertain, and absent until the search. */
   readonly dropLsn?: Lsn | null;
 }
 

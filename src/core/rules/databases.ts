@@ -1,7 +1,7 @@
 /** Rules that report on the declared roles, databases, publications and subscriptions. */
 import { PROTOCOL_0_2_0, PROTOCOL_0_3_0, type Report } from '../protocol';
 import { quoteSqlIdentifier } from '../postgres/declared';
-import { describeMissingDatabase } from '../postgres/declared-messages';
+import { describeMissingDatabase, summarizeMissingDatabase } from '../postgres/declared-messages';
 import { type MissingDatabase } from '../postgres/types';
 import { formatResyncHint } from '../postgres/subscriptions';
 import { findSubscriptionDataLoss, type Subscription } from '../replication/lost-changes';
@@ -124,10 +124,14 @@ function describeMissingChanges(
   return `subscription ${name} may be missing changes: ${cause}. To resynchronize it, connect to database ${database}, run \`ALTER ${subscription} DISABLE\`, ${resyncHint}`;
 }
 
-/** The state record applies until a primary has checked the databases of the current spec. */
+/**
+ * The state record applies until a primary has checked the databases of the current spec. Only that
+ * primary knows whether a drop is still the latest.
+ */
 function listMissingDatabases({ spec, state, primary }: ClusterView): readonly MissingDatabase[] {
   const report = primary?.asPrimary == null ? undefined : primary.report?.declared;
-  const { missingDatabases = [] } = report?.isDone === true ? report : state;
+  const recorded = state.missingDatabases?.map(({ dropLsn: _, ...database }) => database);
+  const missingDatabases = (report?.isDone === true ? report.missingDatabases : recorded) ?? [];
   const declared = [spec.postgres.database, ...(spec.databases ?? []).map(({ name }) => name)];
   return missingDatabases.filter(({ name }) => declared.includes(name));
 }
@@ -140,7 +144,7 @@ function describeMissingDatabaseChange(view: ClusterView): string | null {
     ...only(before, after).map(
       ({ name }) => `database ${name} exists again or is no longer declared`,
     ),
-    ...only(after, before).map((each) => describeMissingDatabase(each, view.spec)),
+    ...only(after, before).map(summarizeMissingDatabase),
   ];
   return changes.length === 0 ? null : changes.join('; ');
 }

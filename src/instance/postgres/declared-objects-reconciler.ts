@@ -28,6 +28,8 @@ import { type Worker } from '../workers/worker';
 
 const POLL_INTERVAL_MS = 500;
 const RECONCILE_INTERVAL_MS = workerInterval(20_000);
+/** Applies while the report names the position of a drop, which another drop would outdate. */
+const DROP_WATCH_INTERVAL_MS = 1000;
 
 export interface DeclaredObjectsReconcilerOptions {
   readonly machine: ServerEnvironment;
@@ -56,6 +58,7 @@ export class DeclaredObjectsReconciler implements Worker {
    */
   readonly stallAfterMs = 10 * 60_000;
   readonly #options: DeclaredObjectsReconcilerOptions;
+  readonly #dropWatch = new Map<number, string>();
   #dueAtMs = 0;
 
   constructor(options: DeclaredObjectsReconcilerOptions) {
@@ -92,7 +95,10 @@ export class DeclaredObjectsReconciler implements Worker {
     await (postgres.report.state === 'standby'
       ? withLocalConnection(machine, (connection) => endLockedSessions(connection, cluster))
       : this.#reconcile(assignment.settings, cluster));
-    this.#dueAtMs = performance.now() + RECONCILE_INTERVAL_MS;
+    const { missingDatabases = [] } = state.values.declared ?? {};
+    const isWatching = missingDatabases.some(({ dropLsn }) => dropLsn !== undefined);
+    this.#dueAtMs =
+      performance.now() + (isWatching ? DROP_WATCH_INTERVAL_MS : RECONCILE_INTERVAL_MS);
   }
 
   async #reconcile(settings: InstanceSettings, cluster: DeclaringCluster): Promise<void> {
@@ -111,6 +117,7 @@ export class DeclaredObjectsReconciler implements Worker {
       passwordOf,
       cluster,
       binDirectory,
+      dropWatch: this.#dropWatch,
       keepsPasswords: settings.inheritedPasswords !== undefined,
     });
     const changed = await ensureLoginRoles(machine, logins, passwordOf);
