@@ -261,8 +261,10 @@ describe('an import on a real Swarm', function () {
     };
     await deployment.mustPgswarm('backup', CLUSTER);
     await queryOnce(uri(6462), 'create table coupons as select 7 as id');
+    await queryOnce(uri(6462), 'create unlogged table cache as select 8 as id');
     await dropAndRun(0);
     expect(await queryOnce(uri(6462), 'table coupons')).to.deep.equal([{ id: 7 }]);
+    expect(await queryOnce(uri(6462), 'table cache')).to.deep.equal([]);
     expect(await deployment.mustPgswarm('events', CLUSTER)).to.include('shop was dropped');
     await dropAndRun(1);
     expect(await queryOnce(uri(6462), "select to_regclass('coupons') as name")).to.deep.equal([

@@ -97,7 +97,10 @@ describe('a streamed dump', function () {
     await expectRefusal({ ...app, tables: ['metrics.m'] }, 'hypertables (metrics.m)');
     await expectRefusal({ ...app, schemas: ['metrics', '_timescaledb_internal'] }, 'hypertables');
     await expectRefusal({ ...app, tables: ['files'] }, 'large objects');
-    await expectRefusal({ ...app, preview: 'p1' }, 'unlogged tables (public.cache)');
+    await expectRefusal(
+      { ...app, preview: 'p1' },
+      'unlogged tables (public.cache), which standbys and restored copies do not contain',
+    );
     expect((await read(dump({ ...app, preview: 'p1', tables: ['plain'] }))).text).to.match(
       /^logged$/m,
     );

@@ -15,8 +15,9 @@ describe('the message about a missing database', () => {
       { name: 'Shop', dropLsn: '0/30' },
       spec({ databases: [shop] }),
     );
+    expect(message).to.include('Unlogged tables are recovered empty');
     expect(wrapText(message, 2).match(/`.*`/g)).to.deep.equal([
-      '`pgswarm dump orders --database Shop --lsn 0/30 --exclusive --format custom | pgswarm load orders - --database Shop`',
+      '`pgswarm dump orders --database Shop --lsn 0/30 --exclusive --accept-data-loss --format custom | pgswarm load orders - --database Shop`',
       `\`pgswarm psql orders --superuser -- -d template1 -c 'create database "Shop" owner "web" template template0 locale_provider libc locale '\\''C'\\'''\``,
     ]);
   });

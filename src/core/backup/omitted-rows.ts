@@ -28,7 +28,8 @@ select coalesce(json_agg(risk order by name, schema), '[]') from (
        and exists (select from pg_largeobject_metadata)) found) risk`;
 
 const OMISSIONS: Readonly<Record<OmissionRisk['kind'], (tables: string) => string>> = {
-  unlogged: (tables) => `the rows of unlogged tables (${tables}), which only the primary has`,
+  unlogged: (tables) =>
+    `the rows of unlogged tables (${tables}), which standbys and restored copies do not contain`,
   hypertable: (tables) =>
     `the metadata and any compressed rows of hypertables (${tables}), unless you dump the whole database`,
   partition: (tables) =>

@@ -28,7 +28,7 @@ export function describeMissingDatabase(missing: MissingDatabase, spec: Spec): s
   const when = dropLsn === undefined ? ' from a time at which it existed' : '';
   const remedy =
     existing === undefined
-      ? `To recover it${when}, run \`pgswarm dump ${cluster} --database ${name} ${target} --format custom | pgswarm load ${cluster} - --database ${name}\``
+      ? `To recover it${when}, run \`pgswarm dump ${cluster} --database ${name} ${target} --accept-data-loss --format custom | pgswarm load ${cluster} - --database ${name}\`. Unlogged tables are recovered empty, which is the only loss that this accepts`
       : `It has ${formatNameList(existing)}. Set spec.postgres.database and spec.postgres.owner accordingly`;
   return `${summarizeMissingDatabase(missing)}. ${remedy}. To start with an empty database instead, run \`pgswarm psql ${cluster} --superuser -- -d template1 -c ${quoted}\``;
 }
