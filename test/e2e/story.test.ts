@@ -147,6 +147,13 @@ describe('a minimal cluster on a real Swarm', function () {
     expect(await readEverywhere()).to.deep.equal(rows);
   });
 
+  it('dumps in the tar format, which needs temporary files despite the read-only root', async () => {
+    const file = `${deployment.file('visits', '')}.tar`;
+    await deployment.mustPgswarm('dump', CLUSTER, '--format', 'tar', '-o', file);
+    const contents = await run(['tar', '-xOf', file, '--wildcards', '[0-9]*.dat']);
+    expect(contents.match(/^\d+$/gm)).to.have.members(rows);
+  });
+
   it('is restored to the moment before the failover, and accepts writes again', async () => {
     expect(rows).to.have.length.above(target.rows.length);
     await deployment.mustPgswarm('restore', CLUSTER, '--time', target.time, '--yes', '--wait=120');

@@ -103,6 +103,10 @@ describe('creating and updating a service', () => {
     ];
     await create(spec);
     expect(result()).to.deep.equal([true, true]);
+    expect(written.TaskTemplate.ContainerSpec['Mounts']).to.deep.include({
+      Type: 'volume',
+      Target: '/tmp',
+    });
     await create(withContainer({ Args: ['endpoint'] }));
     expect(result()).to.deep.equal([true, false]);
     seen = spec;

@@ -336,8 +336,8 @@ function containerOf(
 }
 
 /**
- * Makes the root file system of a server or an endpoint read-only, so that nothing can be stored where
- * it would be lost. A server gets a tmpfs for its sockets, and one for its keys, which queries cannot
+ * Makes the root file system of a server or an endpoint read-only, so that only temporary files can be
+ * stored outside its volumes. A server gets a tmpfs for its sockets, and one for its keys, which queries cannot
  * fill as they can `/dev/shm`. Apply this only to a service that gets a new container anyway.
  *
  * Before runc 1.1.8, a tmpfs belongs to root and has the mode of the directory that it covers, which
@@ -357,9 +357,13 @@ export function withRuntimeMounts(
   const isReadOnly = Number.parseInt(engineVersion ?? '', 10) >= FIRST_ENGINE_WITH_TMPFS_MODE;
   const mounts = (container['Mounts'] ?? []) as readonly { readonly Target: string }[];
   const TmpfsOptions = { SizeBytes: SHARED_MEMORY_BYTES, Mode: SHARED_MEMORY_MODE };
-  const added = ['/run/pgswarm-memory', ...(isReadOnly ? ['/run/pgswarm'] : [])]
-    .filter((path) => mounts.every(({ Target }) => Target !== path))
-    .map((Target) => ({ Type: 'tmpfs', Target, TmpfsOptions }));
+  const inMemory = (Target: string) => ({ Type: 'tmpfs', Target, TmpfsOptions });
+  // pg_dump's tar format spools whole tables in /tmp, whatever TMPDIR says. Swarm removes an
+  // anonymous volume together with its container.
+  const writable = [inMemory('/run/pgswarm'), { Type: 'volume', Target: '/tmp' }];
+  const added = [inMemory('/run/pgswarm-memory'), ...(isReadOnly ? writable : [])].filter(
+    ({ Target }) => mounts.every((mount) => mount.Target !== Target),
+  );
   return withChanges({ Mounts: [...mounts, ...added], ...(isReadOnly ? { ReadOnly: true } : {}) });
 }
 
