@@ -71,6 +71,7 @@ export const DOCUMENTED_COMMANDS: Readonly<Record<string, readonly string[]>> = 
     'pgswarm doctor -o json',
     'pgswarm upgrade',
     'pgswarm upgrade orders',
+    'pgswarm upgrade orders --accept-collation-change',
     'pgswarm install --no-page --metrics-port off',
     'pgswarm install --page',
     'pgswarm install --page 7780',

@@ -16,6 +16,7 @@ const ENDED_BY_TIMEOUT = 124;
 const REFUSALS: Readonly<Record<string, RegExp>> = {
   'pgswarm load orders 20261121T050000Z --database app': /is not empty; use --replace/,
   'pgswarm resolve orders --keep pg2 --accept-data-loss': /[Nn]o rollback/,
+  'pgswarm upgrade orders --accept-collation-change': /No update of orders is waiting/,
   'pgswarm promote orders pg1': /is already the primary of orders/,
   'pgswarm promote orders pg2 --accept-data-loss': /A switchover without data loss is possible/,
   'pgswarm promote orders pg2 --primary-is-dead --yes': /Cannot use --primary-is-dead: pg1 reports/,

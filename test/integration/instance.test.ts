@@ -218,7 +218,12 @@ describe('an instance manager with PostgreSQL', () => {
     expect(replica.body['reason']).to.equal('streaming standby');
     expect(replica.status).to.equal(200);
     expect((await pg2.get('/primary')).body['reason']).to.equal('PostgreSQL: standby');
-    expect(JSON.stringify((await pg1.get('/status')).body)).not.to.match(/password|passfile/);
+    // That field lists the names of roles.
+    const status = JSON.stringify((await pg1.get('/status')).body).replace(
+      '"passwordsChanged":[]',
+      '',
+    );
+    expect(status).not.to.match(/password|passfile/);
   });
 
   it('keeps clear-text passwords out of its log and of every command line', () => {

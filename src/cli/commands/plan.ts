@@ -161,9 +161,9 @@ function printPlan(ports: CliPorts, proposal: SpecProposal, plan: Reconciliation
     );
   }
   if (plan.lines.length === 0 && !isBlocked(plan)) {
-    if (proposal.changes.length > 0)
-      {output.print('The change will take effect as soon as it is applied.');}
-    else if (isSteady(plan)) output.print('Nothing to do.');
+    if (proposal.changes.length > 0) {
+      output.print('The change will take effect as soon as it is applied.');
+    } else if (isSteady(plan)) output.print('Nothing to do.');
   }
   if (!isSteady(plan)) showWaiting(ports, plan);
   if (plan.writeGap !== null) output.print(`\nExpected write downtime: ${plan.writeGap}.`);
@@ -179,12 +179,13 @@ function showWaiting(ports: CliPorts, plan: ReconciliationPlan): void {
   const { lines, end } = plan;
   const { print } = ports.output;
   if (!isBlocked(plan)) print('\nThe cluster will still differ from the file:');
-  else
-    {print(
+  else {
+    print(
       lines.length === 0
         ? 'The operator cannot proceed yet:'
         : '\nAfter these steps, the operator will have to wait because:',
-    );}
+    );
+  }
   for (const { rule, because } of end.findings) {
     print(wrapText(because, 2) + formatRuleIdSuffix(ports, rule));
   }
