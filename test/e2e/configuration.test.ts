@@ -89,21 +89,6 @@ describe('settings of three servers', function () {
     await expectWritesContinue();
   });
 
-  it('keeps unlogged rows by restarting the primary and replacing its container in place', async () => {
-    const onPrimary = async (sql: string): Promise<string> =>
-      deployment.asSuperuser(CLUSTER, 'pg1', sql);
-    await onPrimary('create unlogged table cache as select generate_series(1, 50) id');
-    const before = (await deployment.status(CLUSTER))!.term;
-    const image = `  image: ${NEXT_IMAGE}\n`;
-    await apply('{ max_connections: 80 }', 'automatic', image);
-    await rolledOut('max_connections', '80');
-    await apply('{ max_connections: 90 }', 'automatic', `${image}  stopGracePeriod: 61s\n`);
-    await rolledOut('max_connections', '90');
-    expect((await deployment.status(CLUSTER))!.term).to.equal(before);
-    expect(await onPrimary('select count(*) from cache')).to.equal('50');
-    await expectWritesContinue();
-  });
-
   it('lowers a limit by restarting the primary first, in place', async () => {
     const before = (await deployment.status(CLUSTER))!.term;
     await apply('{ max_connections: 50 }');
@@ -175,6 +160,23 @@ describe('settings of three servers', function () {
     const { term, lastChange } = await deployment.ready(CLUSTER, 'pg1');
     expect(term).to.equal(before + 2);
     expect(lastChange).to.include({ kind: 'switchover', to: 'pg1', lostBytes: 0 });
+    await expectWritesContinue();
+  });
+
+  // The table prevents every later switchover for an update.
+  it('keeps unlogged rows by restarting the primary and replacing its container in place', async () => {
+    const image = 'pgswarm:in-place';
+    for (const node of deployment.lab.nodes()) {
+      await deployment.lab.exec(node, ['docker', 'tag', productImage, image]);
+    }
+    const { term } = await deployment.ready(CLUSTER, 'pg1');
+    const onPrimary = (sql: string): Promise<string> => deployment.asSuperuser(CLUSTER, 'pg1', sql);
+    await onPrimary('create unlogged table cache as select generate_series(1, 50) id');
+    await apply('{ max_connections: 90 }', 'automatic', `  image: ${image}\n`);
+    await rolledOut('max_connections', '90');
+    expect(await deployment.imageOf(`pgswarm-${CLUSTER}-pg1`)).to.equal(image);
+    expect((await deployment.status(CLUSTER))!.term).to.equal(term);
+    expect(await onPrimary('select count(*) from cache')).to.equal('50');
     await expectWritesContinue();
   });
 
