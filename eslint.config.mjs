@@ -71,7 +71,11 @@ export default defineConfig(
   },
   {
     files: ['src/**/*.ts'],
-    ignores: ['src/core/rules/**', 'src/core/decide.ts', 'src/core/retention/gate.ts'],
+    ignores: [
+      'src/core/reconcile/rules/**',
+      'src/core/reconcile/decide.ts',
+      'src/core/backups/retention/gate.ts',
+    ],
     rules: {
       // A separate rule name, so that these options do not replace the restrictions on src/core.
       '@typescript-eslint/no-restricted-imports': [
@@ -81,12 +85,13 @@ export default defineConfig(
             {
               regex: '/rules/',
               allowTypeImports: true,
-              message: 'Only decide.ts imports rules. Move shared code out of src/core/rules.',
+              message:
+                'Only decide.ts imports rules. Move shared code out of src/core/reconcile/rules.',
             },
             {
               regex: '/permit$',
               importNames: ['permit'],
-              message: 'Only src/core/retention/gate.ts may permit a deletion.',
+              message: 'Only src/core/backups/retention/gate.ts may permit a deletion.',
             },
           ],
         },
@@ -110,7 +115,7 @@ export default defineConfig(
   {
     files: ['src/**/*.ts'],
     // These files implement the comparisons.
-    ignores: ['src/core/postgres/{lsn,position}.ts', 'src/core/replication/timelines.ts'],
+    ignores: ['src/core/postgres/{lsn,position,timelines}.ts'],
     plugins: { pgswarm: { rules: { 'wal-positions': walPositions } } },
     rules: { 'pgswarm/wal-positions': 'error' },
   },

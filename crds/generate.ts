@@ -37,7 +37,7 @@ export interface GeneratedFile {
 export async function generate(): Promise<GeneratedFile[]> {
   const source = readFileSync(join(ROOT, SCHEMA), 'utf8');
   return [
-    { path: 'src/core/spec/generated.ts', text: await renderTypes(source) },
+    { path: 'src/core/model/spec/generated.ts', text: await renderTypes(source) },
     {
       path: 'docs/reference/postgrescluster.md',
       text: renderReference(JSON.parse(source) as Schema),
@@ -57,7 +57,7 @@ async function renderTypes(source: string): Promise<string> {
 /** Defaults of the spec's fields; under \`servers\` those of one server. */
 export const DEFAULTS = ${defaults} as const;
 `;
-  const style = await resolveConfig(join(ROOT, 'src/core/spec/generated.ts'));
+  const style = await resolveConfig(join(ROOT, 'src/core/model/spec/generated.ts'));
   return format(text, { ...style, parser: 'typescript' });
 }
 

@@ -15,7 +15,7 @@ import { format, resolveConfig } from 'prettier';
 import {
   type ParameterDefinition,
   type ParameterDefinitions,
-} from '../src/core/spec/parameter-definitions';
+} from '../src/core/databases/parameter-definitions';
 
 const FILE = join(__dirname, 'postgresql-parameters.json');
 /** Excludes `internal` parameters, which are read-only. */

@@ -5,8 +5,8 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type AnyStateNode } from 'xstate';
-import { RULES } from '../src/core/decide';
-import { type Rule, type RuleSection } from '../src/core/rules/rule';
+import { RULES } from '../src/core/reconcile/decide';
+import { type Rule, type RuleSection } from '../src/core/reconcile/rules/rule';
 import { renderCliReference } from '../src/cli/reference';
 import { createClusterStateMachine } from '../src/operator/cluster/cluster-machine';
 import { lifecycleMachine } from '../src/instance/lifecycle-machine';
@@ -90,7 +90,7 @@ function renderRules(): string {
   });
   return `# Operator rules
 
-Generated from \`src/core/rules\` by \`npm run generate\`.
+Generated from \`src/core/reconcile/rules\` by \`npm run generate\`.
 
 The operator evaluates these rules in order. The first rule that returns steps determines the
 decision. A waiting rule can raise a condition, and later rules can still act unless it blocks them.

@@ -1,13 +1,19 @@
 /** Generates the metrics reference from the metric definitions. */
-import { clusterMetricFamilies } from '../src/core/metrics/cluster';
-import { type MetricFamilies } from '../src/core/metrics/family';
-import { instanceEventMetricFamilies, instanceMetricFamilies } from '../src/core/metrics/instance';
-import { operatorEventMetricFamilies, operatorMetricFamilies } from '../src/core/metrics/operator';
-import { processMetricFamilies } from '../src/core/metrics/process';
+import { clusterMetricFamilies } from '../src/core/reporting/metrics/cluster';
+import { type MetricFamilies } from '../src/core/reporting/metrics/family';
+import {
+  instanceEventMetricFamilies,
+  instanceMetricFamilies,
+} from '../src/core/reporting/metrics/instance';
+import {
+  operatorEventMetricFamilies,
+  operatorMetricFamilies,
+} from '../src/core/reporting/metrics/operator';
+import { processMetricFamilies } from '../src/core/reporting/metrics/process';
 
 export const renderMetrics = (): string => `# Metrics
 
-Generated from \`src/core/metrics\` by \`npm run generate\`. See
+Generated from \`src/core/reporting/metrics\` by \`npm run generate\`. See
 [Monitoring](../manual/monitoring.md) for the Prometheus setup. A metric whose value is unknown is
 omitted rather than reported as 0.
 

@@ -4,8 +4,8 @@ import {
   REQUEST_ACTIONS,
   type OperationKind,
   type RequestKind,
-} from '../src/core/operations/kinds';
-import { CONFLICTS, type Cell } from '../src/core/operations/table';
+} from '../src/core/model/types/operations';
+import { CONFLICTS, type Cell } from '../src/core/availability/operations/table';
 
 const VERDICTS: Readonly<Record<Cell['verdict'], string>> = {
   allow: 'proceeds',
@@ -45,7 +45,7 @@ function renderRequest(request: RequestKind): string {
 
 export const renderOperations = (): string => `# Conflicts between operations
 
-Generated from \`src/core/operations/table.ts\` by \`npm run generate\`.
+Generated from \`src/core/availability/operations/table.ts\` by \`npm run generate\`.
 
 Each section shows what happens to a request while another operation is running. The request
 proceeds during any operation that is not listed. A change from the cluster file or from a schedule

@@ -4,7 +4,7 @@
  * and startup time.
  */
 import type * as Cli from './cli/main';
-import { errorMessage } from './core/errors';
+import { errorMessage } from './core/base/errors';
 import type * as Endpoint from './endpoint/main';
 import type * as Watchdog from './instance/lease/watchdog-process';
 import type * as InstanceManager from './instance/main';

@@ -2,7 +2,7 @@
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest, type RequestOptions } from 'node:https';
 import { rootCertificates } from 'node:tls';
-import { createHttpAgents, type HttpRoute } from './remote/http-agents';
+import { createHttpAgents, type HttpRoute } from './stores/http-agents';
 
 const CONNECT_MS = 10_000;
 const MAX_EXPLANATION_LENGTH = 200;

@@ -5,14 +5,14 @@
  */
 import { createHash, createHmac, hkdfSync } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { errorMessage, OperatingError } from '../core/errors';
+import { errorMessage, OperatingError } from '../core/base/errors';
 import {
   ENDPOINT_ROLE,
   ROOT_KEY_FILE,
   type KeyFingerprints,
   type KeyPurpose,
   type SecretPurpose,
-} from '../core/names';
+} from '../core/base/names';
 
 const KEY_BYTES = 32;
 const PASSWORD_BYTES = 16;

@@ -1,7 +1,7 @@
 /** Reads a node's MTU and disk usage, which can only be measured on the node itself. */
 import { readFile, statfs } from 'node:fs/promises';
 import { hostname, networkInterfaces } from 'node:os';
-import { type HostDiagnostics } from '../core/doctor/diagnostics';
+import { type HostDiagnostics } from '../core/reporting/doctor/diagnostics';
 
 export interface HostInspectionOptions {
   readonly hostname: string;

@@ -1,7 +1,7 @@
 /** Detects that the kernel has killed a process of this container for lack of memory. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { formatSize } from '../core/spec/quantities';
+import { formatSize } from '../core/base/quantities';
 import { fallbackIfNotFound } from './files/missing';
 
 /** The files with the number of kills and the limit, in cgroup versions 2 and 1. */

@@ -8,8 +8,8 @@ import { spawn } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { errorMessage, OperatingError } from '../core/errors';
-import { imageRegistry } from '../core/swarm/image-name';
+import { errorMessage, OperatingError } from '../core/base/errors';
+import { imageRegistry } from '../core/swarm/services/image-name';
 
 type Environment = Readonly<Record<string, string | undefined>>;
 

@@ -7,8 +7,8 @@
 import { scryptSync } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { isLocalImage, imageRegistry } from '../core/swarm/image-name';
-import { REGISTRY_CREDENTIALS_FILE, registrySecretName } from '../core/names';
+import { isLocalImage, imageRegistry } from '../core/swarm/services/image-name';
+import { REGISTRY_CREDENTIALS_FILE, registrySecretName } from '../core/base/names';
 import {
   encodeRegistryAuth,
   findStoredCredentials,

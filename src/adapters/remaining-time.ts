@@ -1,4 +1,4 @@
-import { describeRemainingTime, type TransferSample } from '../core/remaining-time';
+import { describeRemainingTime, type TransferSample } from '../core/base/remaining-time';
 
 /** Returns a function that records a transfer's progress and describes the time that remains. */
 export function createRemainingTimeEstimator(): (done: number, total: number) => string {

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { transferRetryDelayMs } from '../core/retry-window';
+import { transferRetryDelayMs } from '../core/base/retry-window';
 
 /** Tracks the progress of one transfer, to decide whether an error is worth waiting out. */
 export class RetryWindow {

@@ -1,4 +1,4 @@
-import { STALL_NOTICE_MS } from '../core/remaining-time';
+import { STALL_NOTICE_MS } from '../core/base/remaining-time';
 
 export interface StallNotice {
   /** Reports progress, and restarts the timer. */

@@ -1,6 +1,6 @@
 /** Options shared by several commands, and parsers for option values. */
 import { InvalidArgumentError, Option } from 'commander';
-import { parseDuration, parseSize, type ParsedQuantity } from '../core/spec/quantities';
+import { parseDuration, parseSize, type ParsedQuantity } from '../core/base/quantities';
 import { type EventTimeFilter } from './commands/events';
 
 export const createOutputFormatOption = (...choices: readonly string[]): Option =>

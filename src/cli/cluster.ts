@@ -5,23 +5,23 @@
  */
 import { performance } from 'node:perf_hooks';
 import { randomUUID } from 'node:crypto';
-import { decide } from '../core/decide';
-import { errorMessage, OperatingError } from '../core/errors';
-import { findClosestMatch } from '../core/spec/suggestions';
-import { type UpstreamConnections } from '../core/memory/upstream-connections';
-import { specRecordName, stateRecordName, type KeyPurpose } from '../core/names';
-import { type ClusterObservation, type ObservedSwarm } from '../core/observation';
-import { type ClusterSnapshot, type ClusterView } from '../core/situation';
-import { buildClusterView } from '../core/build-view';
-import { type Spec, type SpecRecord } from '../core/spec/spec';
-import { adoptDefaultDurability } from '../core/replication/default-durability';
-import { createInitialClusterState, type ClusterState } from '../core/state';
-import { buildClusterStatus, type ClusterStatus } from '../core/status';
+import { decide } from '../core/reconcile/decide';
+import { errorMessage, OperatingError } from '../core/base/errors';
+import { findClosestMatch } from '../core/base/suggestions';
+import { type UpstreamConnections } from '../core/model/upstream-connections';
+import { specRecordName, stateRecordName, type KeyPurpose } from '../core/base/names';
+import { type ClusterObservation, type ObservedSwarm } from '../core/model/observation';
+import { type ClusterSnapshot, type ClusterView } from '../core/model/situation';
+import { buildClusterView } from '../core/reconcile/build-view';
+import { type Spec, type SpecRecord } from '../core/model/spec/spec';
+import { adoptDefaultDurability } from '../core/availability/replication/default-durability';
+import { createInitialClusterState, type ClusterState } from '../core/model/state';
+import { buildClusterStatus, type ClusterStatus } from '../core/reporting/status';
 import { type ClusterStatusResponse } from '../operator/operator';
-import { type Store, type StoredRecord } from '../core/ports';
+import { type Store, type StoredRecord } from '../core/model/ports';
 import { createCommandError } from './exit';
 import { type CliPorts, type SwarmConnection } from './ports';
-import { withActiveMembers } from '../core/membership/members';
+import { withActiveMembers } from '../core/availability/membership/members';
 
 /** The dependencies needed to load a cluster. */
 type ClusterLoadPorts = Pick<CliPorts, 'connect' | 'now'>;

@@ -1,6 +1,6 @@
 /** Confirmation prompt for irreversible actions. */
-import { buildSwitchoverWarnings } from '../core/replication/subscribers';
-import { type ClusterView } from '../core/situation';
+import { buildSwitchoverWarnings } from '../core/availability/replication/subscribers';
+import { type ClusterView } from '../core/model/situation';
 import { createCommandError } from './exit';
 import { type CliPorts } from './ports';
 import { wrapText } from './text/output';

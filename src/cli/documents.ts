@@ -1,8 +1,8 @@
 /** Reads and validates cluster files, and prints any errors and warnings. */
-import { type ExistingCluster } from '../core/spec/existing-clusters';
-import { type ValidationContext } from '../core/spec/free-subnet';
-import { formatFindings, type ValidationFinding } from '../core/spec/findings';
-import { type Spec } from '../core/spec/spec';
+import { type ExistingCluster } from '../core/model/spec/existing-clusters';
+import { type ValidationContext } from '../core/reconcile/cluster-file/free-subnet';
+import { formatFindings, type ValidationFinding } from '../core/model/spec/findings';
+import { type Spec } from '../core/model/spec/spec';
 import { readDocument, readStandardInput, validateDocument } from '../adapters/files/documents';
 import { type CliOutput } from './text/output';
 

@@ -1,5 +1,5 @@
 /** A manager that fails or returns causes an election, during which Swarm rejects all requests. */
-import { hasErrorCode } from '../core/errors';
+import { hasErrorCode } from '../core/base/errors';
 import { type CliPorts } from './ports';
 
 const ELECTION_WAIT_MS = 40_000;

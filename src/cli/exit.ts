@@ -1,6 +1,6 @@
 /** Exit codes shared by all commands. */
-import { OperatingError } from '../core/errors';
-import { type Reason } from '../core/reasons';
+import { OperatingError } from '../core/base/errors';
+import { type Reason } from '../core/base/reasons';
 
 export const EXIT_SUCCESS = 0;
 /** The command failed or its request was rejected. The reason is printed to standard error. */

@@ -1,6 +1,6 @@
 /** Loads a cluster's event history from all reachable sources. */
-import { errorMessage, OperatingError } from '../core/errors';
-import { mergeHistories, type HistoryEntry } from '../core/history';
+import { errorMessage, OperatingError } from '../core/base/errors';
+import { mergeHistories, type HistoryEntry } from '../core/reconcile/history';
 import { readState } from './cluster';
 import { type CliPorts } from './ports';
 

@@ -9,7 +9,7 @@ import {
   isLocalImage,
   withBuildSuffix,
   withoutBuildSuffix,
-} from '../core/swarm/image-name';
+} from '../core/swarm/services/image-name';
 
 /** Swarm identifies an image in a registry by its digest, and an ID cannot be moved. */
 const canBeMoved = (image: string): boolean =>

@@ -1,6 +1,6 @@
 /** Checks the PostgreSQL major version of an image on the Docker daemon that the CLI uses. */
-import { checkImageVersion } from '../core/spec/image-version';
-import { type Spec } from '../core/spec/spec';
+import { checkImageVersion } from '../core/reconcile/cluster-file/image-version';
+import { type Spec } from '../core/model/spec/spec';
 import { createCommandError } from './exit';
 import { type CliPorts } from './ports';
 

@@ -1,15 +1,22 @@
 /** Finds the clients that a change would lock out. */
-import { withLoginRules } from '../core/assignment';
-import { type ClientGroup } from '../core/endpoint/clients';
-import { describeBypassingClients, hasBypassableRules } from '../core/endpoint/private-network';
-import { errorMessage } from '../core/errors';
-import { CONTROL_NETWORK, networkName } from '../core/names';
-import { type ObservedNetwork } from '../core/observation';
-import { judgeLogin } from '../core/postgres/hba-admission';
-import { describeLockouts, describePsqlLockout, listClientRules } from '../core/postgres/lockouts';
-import { type ClusterView } from '../core/situation';
-import { type SpecChangeImpact } from '../core/spec/change-impacts';
-import { type Spec } from '../core/spec/spec';
+import { withLoginRules } from '../core/reconcile/assignment';
+import { type ClientGroup } from '../core/swarm/endpoint/clients';
+import {
+  describeBypassingClients,
+  hasBypassableRules,
+} from '../core/swarm/endpoint/private-network';
+import { errorMessage } from '../core/base/errors';
+import { CONTROL_NETWORK, networkName } from '../core/base/names';
+import { type ObservedNetwork } from '../core/model/observation';
+import { judgeLogin } from '../core/databases/access/hba-admission';
+import {
+  describeLockouts,
+  describePsqlLockout,
+  listClientRules,
+} from '../core/databases/access/lockouts';
+import { type ClusterView } from '../core/model/situation';
+import { type SpecChangeImpact } from '../core/reconcile/cluster-file/change-impacts';
+import { type Spec } from '../core/model/spec/spec';
 import { loadCluster, readState } from './cluster';
 import { retryDuringElection } from './election';
 import { type CliPorts } from './ports';

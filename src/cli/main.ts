@@ -1,7 +1,7 @@
 /** CLI entry point: parses the arguments, runs one command and prints any error. */
 import { userInfo } from 'node:os';
 import { CommanderError } from 'commander';
-import { errorMessage } from '../core/errors';
+import { errorMessage } from '../core/base/errors';
 import { createClock } from './clock';
 import { EXIT_SUCCESS, EXIT_FAILURE, EXIT_USAGE, type ExitCode } from './exit';
 import { connectToSwarm } from './lazy';

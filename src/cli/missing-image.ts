@@ -1,6 +1,6 @@
 /** Provides the local image that the operators need. */
 import { version } from '../adapters/version';
-import { formatLocalImageName, isLocalImage } from '../core/swarm/image-name';
+import { formatLocalImageName, isLocalImage } from '../core/swarm/services/image-name';
 import { IMAGE_SUBCOMMANDS } from './commands/image';
 import { createCommandError } from './exit';
 import { type CliPorts } from './ports';

@@ -1,11 +1,11 @@
 /** Rejects specs with features that the running operator is too old to support. */
-import { OperatingError } from '../core/errors';
-import { type Spec } from '../core/spec/spec';
-import { isNewerVersion } from '../core/versions';
+import { OperatingError } from '../core/base/errors';
+import { type Spec } from '../core/model/spec/spec';
+import { isNewerVersion } from '../core/base/versions';
 import { createCommandError } from './exit';
 import { queryLeaderWithRetry } from './operator/leader';
 import { type CliPorts } from './ports';
-import { usesExtendedOffSiteSettings } from '../core/remote/spec';
+import { usesExtendedOffSiteSettings } from '../core/backups/off-site/spec';
 
 /** Lists the features in use that were added in 0.3.0, other than storage locations. */
 function listNewFeatures({ bootstrap, endpoint, tls, roles = [] }: Spec): readonly string[] {

@@ -1,6 +1,6 @@
 /** Warns about the users' services that following pgswarm's advice could harm. */
-import { errorMessage } from '../core/errors';
-import { type Workloads } from '../core/swarm/other-services';
+import { errorMessage } from '../core/base/errors';
+import { type Workloads } from '../core/reporting/doctor/other-services';
 import { type CliPorts } from './ports';
 
 export async function warnOfOtherServices(

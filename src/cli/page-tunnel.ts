@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { type Duplex } from 'node:stream';
-import { errorMessage } from '../core/errors';
+import { errorMessage } from '../core/base/errors';
 
 const LOOPBACK = '127.0.0.1';
 /** Each connection runs a process in the operator's container. A browser opens at most six. */

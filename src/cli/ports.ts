@@ -1,23 +1,23 @@
 /** The external dependencies of the commands, injected so that tests can replace them. */
 import { type Duplex, type Readable } from 'node:stream';
-import { type ServerClients } from '../core/endpoint/clients';
-import { type DecisionRecording } from '../core/memory/recording';
-import { type HistoryEntry } from '../core/history';
-import { type ObservedSwarm } from '../core/observation';
+import { type ServerClients } from '../core/swarm/endpoint/clients';
+import { type DecisionRecording } from '../core/reconcile/leader-memory/recording';
+import { type HistoryEntry } from '../core/reconcile/history';
+import { type ObservedSwarm } from '../core/model/observation';
 import { type ClusterStatusResponse } from '../operator/operator';
 import { type WebUiAccess } from '../operator/page';
-import { type Report, type ServerActivity } from '../core/protocol';
-import { type Store } from '../core/ports';
+import { type Report, type ServerActivity } from '../core/model/protocol';
+import { type Store } from '../core/model/ports';
 import { type SwarmDiagnostics } from '../adapters/swarm/diagnostics';
 import { type ImageClient } from '../adapters/swarm/images';
 import { type InstallationClient } from '../adapters/swarm/installation';
-import { type Workloads } from '../core/swarm/other-services';
+import { type Workloads } from '../core/reporting/doctor/other-services';
 import { type CliClock } from './clock';
 import { type ExecRequest } from './operator/docker-exec';
 import { type CliOutput } from './text/output';
-import { type GitPollStatus } from '../core/git/poll';
+import { type GitPollStatus } from '../core/reconcile/git/poll';
 import { type TestResult } from '../operator/notifications/notifier';
-import { type OverlayFault } from '../core/overlay/faults';
+import { type OverlayFault } from '../core/reporting/doctor/overlay-faults';
 
 export interface CliPorts {
   readonly output: CliOutput;

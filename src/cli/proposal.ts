@@ -1,13 +1,16 @@
 /** Compares the spec in a file with the current spec to determine what `apply` would change. */
 import { statSync } from 'node:fs';
-import { describeSpecSource } from '../core/history';
-import { checkSourceArchive, findLatestSource } from '../core/restore/outdated-source';
-import { type ExistingCluster } from '../core/spec/existing-clusters';
-import { isSameSpec } from '../core/spec/compare';
-import { listSpecChangeImpacts, type SpecChangeImpact } from '../core/spec/change-impacts';
-import { hasErrors, type ValidationFinding } from '../core/spec/findings';
-import { NO_CLUSTER_LABEL_VALUE, specRecordName } from '../core/names';
-import { type Spec, type SpecRecord } from '../core/spec/spec';
+import { describeSpecSource } from '../core/reconcile/history';
+import { checkSourceArchive, findLatestSource } from '../core/backups/restore/outdated-source';
+import { type ExistingCluster } from '../core/model/spec/existing-clusters';
+import { isSameSpec } from '../core/model/spec/compare';
+import {
+  listSpecChangeImpacts,
+  type SpecChangeImpact,
+} from '../core/reconcile/cluster-file/change-impacts';
+import { hasErrors, type ValidationFinding } from '../core/model/spec/findings';
+import { NO_CLUSTER_LABEL_VALUE, specRecordName } from '../core/base/names';
+import { type Spec, type SpecRecord } from '../core/model/spec/spec';
 import { listExistingClusters, readFormerDefaults, withDataVersion } from '../operator/accept-spec';
 import { loadCluster } from './cluster';
 import { validateClusterFile, printFindings } from './documents';
@@ -15,7 +18,7 @@ import { retryDuringElection } from './election';
 import { wrapText, type TextStyler } from './text/output';
 import { type CliPorts } from './ports';
 import { listSpecChanges, type SpecChange } from './text/spec-changes';
-import { type ObservedNode } from '../core/observation';
+import { type ObservedNode } from '../core/model/observation';
 import { assertImagePostgresVersion } from './image-version';
 import { forecastLockouts } from './lockouts';
 import { assertOperatorSupports } from './operator-support';

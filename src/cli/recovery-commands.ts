@@ -17,7 +17,7 @@ import { type DrillOptions } from './commands/drill';
 import { type LoadDumpOptions } from './commands/load-options';
 import { type RestoreOptions } from './commands/restore';
 import { type CutoverOptions } from './commands/cutover';
-import { DUMP_FORMATS } from '../core/backup/streamed-dump';
+import { DUMP_FORMATS } from '../core/backups/streamed-dump';
 import { type DumpOptions } from './commands/dump';
 
 export function createArchiveCommands(

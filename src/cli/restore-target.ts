@@ -1,7 +1,7 @@
 /** Command-line options for the recovery target. */
 import { type Command } from 'commander';
-import { parseRecoveryTarget, type RecoveryTargetDocument } from '../core/restore/target';
-import { type RestoreTarget } from '../core/restore/types';
+import { parseRecoveryTarget, type RecoveryTargetDocument } from '../core/backups/restore/target';
+import { type RestoreTarget } from '../core/model/types/restore';
 import { createCommandError } from './exit';
 
 export interface RecoveryTargetOptions extends Omit<RecoveryTargetDocument, 'action'> {

@@ -1,8 +1,8 @@
 /** Validation helpers for commands that take a server name. */
-import { findClosestMatch } from '../core/spec/suggestions';
-import { type ServerSpec, type Spec } from '../core/spec/spec';
-import { type ClusterState } from '../core/state';
-import { formatCount } from '../core/plural';
+import { findClosestMatch } from '../core/base/suggestions';
+import { type ServerSpec, type Spec } from '../core/model/spec/spec';
+import { type ClusterState } from '../core/model/state';
+import { formatCount } from '../core/base/plural';
 import { createCommandError } from './exit';
 
 /**

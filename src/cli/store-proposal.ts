@@ -1,7 +1,7 @@
 /** Stores a proposed spec exactly once, even if an election in the Swarm hides the result of a write. */
-import { hasErrorCode } from '../core/errors';
-import { specRecordName } from '../core/names';
-import { type SpecRecord } from '../core/spec/spec';
+import { hasErrorCode } from '../core/base/errors';
+import { specRecordName } from '../core/base/names';
+import { type SpecRecord } from '../core/model/spec/spec';
 import { acceptSpec, type AcceptSpecResult, type SpecSubmission } from '../operator/accept-spec';
 import { retryDuringElection } from './election';
 import { type CliPorts } from './ports';

@@ -3,16 +3,20 @@
  * survives operator restarts. The operator leader is then notified.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { OperatingError } from '../core/errors';
-import { type ClusterState } from '../core/state';
-import { appendClusterEvent } from '../core/transitions/roles';
+import { OperatingError } from '../core/base/errors';
+import { type ClusterState } from '../core/model/state';
+import { appendClusterEvent } from '../core/reconcile/transitions/roles';
 import { readSpec, readState } from './cluster';
 import { retryDuringElection } from './election';
 import { createCommandError } from './exit';
 import { type CliPorts } from './ports';
-import { describeRefusal, findRefusal, type OperationRequest } from '../core/operations/conflicts';
-import { listRecordedOperations } from '../core/operations/recorded';
-import { advanceTermHistory } from '../core/rollback/lineage';
+import {
+  describeRefusal,
+  findRefusal,
+  type OperationRequest,
+} from '../core/availability/operations/conflicts';
+import { listRecordedOperations } from '../core/availability/operations/recorded';
+import { advanceTermHistory } from '../core/availability/outdated-state/lineage';
 
 export interface UserRequest {
   /** The command name to record in the event history. */

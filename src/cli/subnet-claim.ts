@@ -4,11 +4,11 @@
  * the record once the spec is stored. A claim left behind by a killed command is harmless, because
  * other clusters simply use the next subnet.
  */
-import { errorMessage, OperatingError } from '../core/errors';
-import { NO_CLUSTER_LABEL_VALUE } from '../core/names';
-import { type Store, type StoredRecord } from '../core/ports';
-import { chooseClusterSubnet } from '../core/spec/free-subnet';
-import { type PostgresCluster } from '../core/spec/generated';
+import { errorMessage, OperatingError } from '../core/base/errors';
+import { NO_CLUSTER_LABEL_VALUE } from '../core/base/names';
+import { type Store, type StoredRecord } from '../core/model/ports';
+import { chooseClusterSubnet } from '../core/reconcile/cluster-file/free-subnet';
+import { type PostgresCluster } from '../core/model/spec/generated';
 import {
   acceptSpec,
   listExistingClusters,

@@ -1,16 +1,19 @@
 /** Polls a cluster until it reaches the desired state, and prints progress messages. */
-import { findMissingProtection, type MissingProtection } from '../core/conditions/protection';
-import { decide, type RuleFinding } from '../core/decide';
-import { errorMessage, OperatingError } from '../core/errors';
+import {
+  findMissingProtection,
+  type MissingProtection,
+} from '../core/reporting/conditions/protection';
+import { decide, type RuleFinding } from '../core/reconcile/decide';
+import { errorMessage, OperatingError } from '../core/base/errors';
 import {
   isClusterRunningAsDeclared,
   findUnmetRequiredCondition,
   type Condition,
   type ClusterStatus,
-} from '../core/status';
-import { type RequestStates } from '../core/request-outcome';
-import { type ClusterState } from '../core/state';
-import { isExpectedDuringImport } from '../core/import/status';
+} from '../core/reporting/status';
+import { type RequestStates } from '../core/reconcile/request-outcome';
+import { type ClusterState } from '../core/model/state';
+import { isExpectedDuringImport } from '../core/migration/import/status';
 import { loadCluster, type LoadedCluster } from './cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from './exit';
 import { type CliPorts } from './ports';
@@ -18,10 +21,10 @@ import { formatRuleIdSuffix } from './verbose';
 import { createProgressPrinter } from './text/progress';
 import { formatImport } from './text/import-text';
 import { formatMajorUpgrade } from './text/major-upgrade-text';
-import { type OperationKind } from '../core/operations/kinds';
-import { findCancellation } from '../core/transitions/cancellation';
-import { type Reason } from '../core/reasons';
-import { formatCount } from '../core/plural';
+import { type OperationKind } from '../core/model/types/operations';
+import { findCancellation } from '../core/reconcile/transitions/cancellation';
+import { type Reason } from '../core/base/reasons';
+import { formatCount } from '../core/base/plural';
 
 export interface ClusterWaitOptions {
   readonly cluster: string;

@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Client } from 'pg';
-import { type PoolRow } from '../core/endpoint/pools';
+import { type PoolRow } from '../core/swarm/endpoint/pools';
 
 export interface PgBouncerConsoleAddress {
   readonly directory: string;

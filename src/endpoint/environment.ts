@@ -1,9 +1,9 @@
 /** The endpoint's configuration, read once from the container environment. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type EndpointKind } from '../core/endpoint/types';
-import { OperatingError } from '../core/errors';
-import { PEER_PORT, POSTGRES_PORT } from '../core/names';
+import { type EndpointKind } from '../core/model/types/endpoint';
+import { OperatingError } from '../core/base/errors';
+import { PEER_PORT, POSTGRES_PORT } from '../core/base/names';
 
 export interface EndpointEnvironment {
   readonly cluster: string;

@@ -5,7 +5,7 @@
 import { spawn } from 'node:child_process';
 import { Socket } from 'node:net';
 import { type Log } from '../adapters/log';
-import { errorMessage } from '../core/errors';
+import { errorMessage } from '../core/base/errors';
 
 export interface HangLimits {
   readonly intervalMs: number;

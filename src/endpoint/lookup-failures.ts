@@ -2,7 +2,7 @@
  * Detects that PgBouncer cannot look up passwords, which makes every login fail. Its admin console
  * does not show such failures, so they are read from its log.
  */
-import { ENDPOINT_GRACE_MS } from '../core/endpoint/status';
+import { ENDPOINT_GRACE_MS } from '../core/swarm/endpoint/status';
 
 /** How long a failure is reported if no client tries to log in again. */
 const FAILURE_MAX_AGE_MS = 60_000;

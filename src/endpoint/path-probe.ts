@@ -6,8 +6,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ignoreAbortError } from '../adapters/abort';
 import { type Log } from '../adapters/log';
 import { answersAt } from '../adapters/postgres/probe';
-import { PROBES_UNTIL_HUNG, PROBES_UNTIL_REPORTED } from '../core/activity/hang';
-import { errorMessage } from '../core/errors';
+import { PROBES_UNTIL_HUNG, PROBES_UNTIL_REPORTED } from '../core/databases/activity/hang';
+import { errorMessage } from '../core/base/errors';
 import { type EndpointProgram } from './program';
 
 const INTERVAL_MS = 3000;

@@ -5,10 +5,10 @@ import {
   rebalance,
   type DatabaseLimits,
   type DatabaseUsage,
-} from '../core/endpoint/budget';
-import { type PoolerLimits } from '../core/endpoint/pgbouncer';
-import { type ServerRoutingReport } from '../core/endpoint/route';
-import { type EndpointNeighbors } from '../core/endpoint/status';
+} from '../core/swarm/endpoint/budget';
+import { type PoolerLimits } from '../core/swarm/endpoint/pgbouncer';
+import { type ServerRoutingReport } from '../core/swarm/endpoint/route';
+import { type EndpointNeighbors } from '../core/swarm/endpoint/status';
 
 /**
  * Unused entries are kept up to this number, because removing an entry disconnects a client that

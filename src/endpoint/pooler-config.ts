@@ -15,9 +15,9 @@ import {
   serverAuthorityFile,
   type PoolerEnvironment,
   type PoolerLimits,
-} from '../core/endpoint/pgbouncer';
-import { type ServerRoutingReport } from '../core/endpoint/route';
-import { OperatingError } from '../core/errors';
+} from '../core/swarm/endpoint/pgbouncer';
+import { type ServerRoutingReport } from '../core/swarm/endpoint/route';
+import { OperatingError } from '../core/base/errors';
 
 type WithoutHandshakes = (work: () => Promise<void>) => Promise<void>;
 

@@ -7,8 +7,8 @@
  */
 import { escapeIdentifier, type Client } from 'pg';
 import { type Log } from '../adapters/log';
-import { databasesInDemand, databasesWithLogins, type PoolRow } from '../core/endpoint/pools';
-import { errorMessage } from '../core/errors';
+import { databasesInDemand, databasesWithLogins, type PoolRow } from '../core/swarm/endpoint/pools';
+import { errorMessage } from '../core/base/errors';
 import { openAdminConsole, pollUntil, showPools, type PgBouncerConsoleAddress } from './console';
 
 /** Leaves most of the second that a stopping server waits for open transactions. */

@@ -19,17 +19,17 @@ import {
   MIN_PGBOUNCER_VERSION,
   parsePgBouncerVersion,
   type PoolerEnvironment,
-} from '../core/endpoint/pgbouncer';
+} from '../core/swarm/endpoint/pgbouncer';
 import {
   parsePoolerClients,
   type EndpointClient,
   type PoolerClientRow,
-} from '../core/endpoint/clients';
-import { type EndpointRoute, type ServerRoutingReport } from '../core/endpoint/route';
-import { hasServerConnection, summarizePools } from '../core/endpoint/pools';
-import { type EndpointNeighbors } from '../core/endpoint/status';
-import { type EndpointLoad } from '../core/endpoint/types';
-import { errorMessage, OperatingError } from '../core/errors';
+} from '../core/swarm/endpoint/clients';
+import { type EndpointRoute, type ServerRoutingReport } from '../core/swarm/endpoint/route';
+import { hasServerConnection, summarizePools } from '../core/swarm/endpoint/pools';
+import { type EndpointNeighbors } from '../core/swarm/endpoint/status';
+import { type EndpointLoad } from '../core/model/types/endpoint';
+import { errorMessage, OperatingError } from '../core/base/errors';
 import { LookupFailures } from './lookup-failures';
 import { PoolLimits } from './pool-limits';
 import { PoolerConfig, writeInitialConfig } from './pooler-config';

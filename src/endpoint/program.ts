@@ -3,10 +3,10 @@ import { type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type EndpointClient } from '../core/endpoint/clients';
-import { type EndpointRoute } from '../core/endpoint/route';
-import { type EndpointNeighbors, type PoolerPeer } from '../core/endpoint/status';
-import { type EndpointLoad } from '../core/endpoint/types';
+import { type EndpointClient } from '../core/swarm/endpoint/clients';
+import { type EndpointRoute } from '../core/swarm/endpoint/route';
+import { type EndpointNeighbors, type PoolerPeer } from '../core/swarm/endpoint/status';
+import { type EndpointLoad } from '../core/model/types/endpoint';
 
 export interface EndpointProgram {
   readonly name: string;

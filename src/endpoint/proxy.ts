@@ -21,12 +21,12 @@ import {
   WAIT_SCRIPT,
   type HaproxyEnvironment,
   type ProxySlots,
-} from '../core/endpoint/haproxy';
-import { parseProxyClients, type EndpointClient } from '../core/endpoint/clients';
-import { intersectRanges } from '../core/endpoint/proxy-access';
-import { type EndpointLoad, type ProxyAccess } from '../core/endpoint/types';
-import { type EndpointRoute, type ServerRoutingReport } from '../core/endpoint/route';
-import { errorMessage, OperatingError } from '../core/errors';
+} from '../core/swarm/endpoint/haproxy';
+import { parseProxyClients, type EndpointClient } from '../core/swarm/endpoint/clients';
+import { intersectRanges } from '../core/swarm/endpoint/proxy-access';
+import { type EndpointLoad, type ProxyAccess } from '../core/model/types/endpoint';
+import { type EndpointRoute, type ServerRoutingReport } from '../core/swarm/endpoint/route';
+import { errorMessage, OperatingError } from '../core/base/errors';
 import { forwardOutput, retryUntilListening, waitForExit, type EndpointProgram } from './program';
 import { RouteApplier } from './route-applier';
 

@@ -2,8 +2,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ignoreAbortError } from '../adapters/abort';
 import { type Log } from '../adapters/log';
-import { type EndpointRoute } from '../core/endpoint/route';
-import { errorMessage } from '../core/errors';
+import { type EndpointRoute } from '../core/swarm/endpoint/route';
+import { errorMessage } from '../core/base/errors';
 
 export interface RouteApplierOptions {
   /** The name of the program, for log messages. */

@@ -9,12 +9,12 @@ import {
   type EndpointRouteResponse,
 } from '../adapters/control/peer-server';
 import { type SignedHttpClient } from '../adapters/control/signed-client';
-import { type ServerRoutingReport } from '../core/endpoint/route';
-import { errorMessage, OperatingError } from '../core/errors';
+import { type ServerRoutingReport } from '../core/swarm/endpoint/route';
+import { errorMessage, OperatingError } from '../core/base/errors';
 import { ignoreAbortError } from '../adapters/abort';
-import { type EndpointAnnouncement, type EndpointNeighbors } from '../core/endpoint/status';
-import { type EndpointClient } from '../core/endpoint/clients';
-import { serverHostName } from '../core/names';
+import { type EndpointAnnouncement, type EndpointNeighbors } from '../core/swarm/endpoint/status';
+import { type EndpointClient } from '../core/swarm/endpoint/clients';
+import { serverHostName } from '../core/base/names';
 
 export interface RouteWatcherOptions {
   readonly cluster: string;

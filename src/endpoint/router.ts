@@ -10,9 +10,9 @@ import {
   keepOneServer,
   requireProxyAddress,
   type ServerRoutingReport,
-} from '../core/endpoint/route';
-import { type EndpointAnnouncement } from '../core/endpoint/status';
-import { errorMessage } from '../core/errors';
+} from '../core/swarm/endpoint/route';
+import { type EndpointAnnouncement } from '../core/swarm/endpoint/status';
+import { errorMessage } from '../core/base/errors';
 import { type EndpointEnvironment } from './environment';
 import { type EndpointProgram } from './program';
 import { RouteWatcher } from './route-watcher';

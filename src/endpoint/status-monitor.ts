@@ -2,9 +2,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ignoreAbortError } from '../adapters/abort';
 import { type Log } from '../adapters/log';
-import { ENDPOINT_GRACE_MS } from '../core/endpoint/status';
-import { type EndpointLoad, type EndpointStatus } from '../core/endpoint/types';
-import { errorMessage } from '../core/errors';
+import { ENDPOINT_GRACE_MS } from '../core/swarm/endpoint/status';
+import { type EndpointLoad, type EndpointStatus } from '../core/model/types/endpoint';
+import { errorMessage } from '../core/base/errors';
 import { type EndpointProgram } from './program';
 import { alignDelay } from '../adapters/align-delay';
 

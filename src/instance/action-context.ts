@@ -1,6 +1,6 @@
 /** The components available to actions. Each action declares those it needs with `ActionDependencies`. */
 import { type Log } from '../adapters/log';
-import { type ServerEnvironment } from '../core/postgres/settings';
+import { type ServerEnvironment } from '../core/databases/settings';
 import { type Archive } from './archive/archive';
 import { type BackupManager } from './backup/backups';
 import { type ClusterKeys } from './cluster-keys';

@@ -6,9 +6,9 @@ import { readFile } from 'node:fs/promises';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fingerprint } from '../adapters/keys';
-import { OperatingError } from '../core/errors';
-import { REPLICATION_ROLE } from '../core/names';
-import { type Assignment } from '../core/protocol';
+import { OperatingError } from '../core/base/errors';
+import { REPLICATION_ROLE } from '../core/base/names';
+import { type Assignment } from '../core/model/protocol';
 
 export interface ServerSecrets {
   readonly control: Buffer;

@@ -1,5 +1,9 @@
 /** Adapts the background components to the `InstanceComponent` interface. */
-import { HEARTBEAT_INTERVAL_MS, type Assignment, type PostgresReport } from '../core/protocol';
+import {
+  HEARTBEAT_INTERVAL_MS,
+  type Assignment,
+  type PostgresReport,
+} from '../core/model/protocol';
 import { type Archive } from './archive/archive';
 import { type ClusterKeys } from './cluster-keys';
 import { type EndpointCoordinator } from './endpoint-coordinator';
@@ -7,7 +11,7 @@ import { type BackupManager } from './backup/backups';
 import { type LocalPostgres } from './postgres/local-postgres';
 import { isStreaming } from './postgres/stream-failures';
 import { type InstanceComponent } from './instance-component';
-import { type OffSiteUploader } from './remote/off-site-uploader';
+import { type OffSiteUploader } from './off-site/off-site-uploader';
 import { type ServerCertificate } from './server-certificate';
 import { type ScratchRestoreRunner } from './restore/scratch-restores';
 import { type RestoreMonitor } from './restore/restore-monitor';
@@ -15,8 +19,8 @@ import { type SharedStorageMonitor } from './shared-storage/shared-storage-monit
 import { type DiskSpaceMonitor } from './volume/disk-space-monitor';
 import { type WorkerSupervisor } from './workers/supervisor';
 import { type DiskHealthMonitor } from './volume/disk-health-monitor';
-import { isTimelineForkRequested } from './rollback/timeline-fork';
-import { type OffSiteRecall } from './remote/recall';
+import { isTimelineForkRequested } from './outdated-state/timeline-fork';
+import { type OffSiteRecall } from './off-site/recall';
 
 export interface BackgroundComponents {
   readonly supervisor: WorkerSupervisor;

@@ -13,12 +13,12 @@ import {
 } from '../adapters/control/peer-server';
 import { type SigningKeys } from '../adapters/control/signing';
 import { type Log } from '../adapters/log';
-import { type EndpointClient, type EndpointClients } from '../core/endpoint/clients';
-import { type ServerRoutingReport } from '../core/endpoint/route';
-import { OperatingError } from '../core/errors';
-import { describeNeighbors, type EndpointAnnouncement } from '../core/endpoint/status';
-import { type EndpointStatus } from '../core/endpoint/types';
-import { LastResult } from '../core/last-result';
+import { type EndpointClient, type EndpointClients } from '../core/swarm/endpoint/clients';
+import { type ServerRoutingReport } from '../core/swarm/endpoint/route';
+import { OperatingError } from '../core/base/errors';
+import { describeNeighbors, type EndpointAnnouncement } from '../core/swarm/endpoint/status';
+import { type EndpointStatus } from '../core/model/types/endpoint';
+import { LastResult } from '../core/reconcile/last-result';
 import { alignDelay } from '../adapters/align-delay';
 import { type PoolerAdmission } from './pooler-admission';
 

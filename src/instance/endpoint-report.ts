@@ -1,9 +1,13 @@
 /** Builds the status report that endpoints use to route client connections. */
-import { REPLAY_PAUSED } from '../core/replication/paused-replay';
-import { intersectRanges, rejectsMore } from '../core/endpoint/proxy-access';
-import { type ServerRoutingReport } from '../core/endpoint/route';
-import { PASSWORD_LOOKUP_DATABASE } from '../core/names';
-import { type Assignment, type InstanceSettings, type PostgresReport } from '../core/protocol';
+import { REPLAY_PAUSED } from '../core/availability/replication/paused-replay';
+import { intersectRanges, rejectsMore } from '../core/swarm/endpoint/proxy-access';
+import { type ServerRoutingReport } from '../core/swarm/endpoint/route';
+import { PASSWORD_LOOKUP_DATABASE } from '../core/base/names';
+import {
+  type Assignment,
+  type InstanceSettings,
+  type PostgresReport,
+} from '../core/model/protocol';
 import { isStreaming } from './postgres/stream-failures';
 
 export interface RouteReportInput {

@@ -1,5 +1,5 @@
 /** The instance manager's configuration, read once from the container's environment. */
-import { OperatingError } from '../core/errors';
+import { OperatingError } from '../core/base/errors';
 import {
   INSTANCE_PORT,
   OPERATOR_PORT,
@@ -7,7 +7,7 @@ import {
   PEER_PORT,
   POSTGRES_PORT,
   RESTORE_PREVIEW_PORT,
-} from '../core/names';
+} from '../core/base/names';
 
 export interface InstanceEnvironment {
   readonly cluster: string;

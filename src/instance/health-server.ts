@@ -11,7 +11,7 @@ import { limitConnections } from '../adapters/control/connection-limits';
 import { withErrorHandling, errorToResponse, parseRequestUrl } from '../adapters/control/json-http';
 import { type Log } from '../adapters/log';
 import { spanOf } from '../core/postgres/position';
-import { type Report, type AssignedTask } from '../core/protocol';
+import { type Report, type AssignedTask } from '../core/model/protocol';
 import { isStreaming } from './postgres/stream-failures';
 
 export interface InstanceHealth {

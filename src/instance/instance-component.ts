@@ -1,6 +1,6 @@
 /** The interface between the instance and its background components. */
-import { type Assignment, type PostgresReport, type Report } from '../core/protocol';
-import { type UploadContext, type StoredOffSite } from '../core/remote/report';
+import { type Assignment, type PostgresReport, type Report } from '../core/model/protocol';
+import { type UploadContext, type StoredOffSite } from '../core/model/protocol/off-site-report';
 
 /**
  * A response from the operator leader, together with PostgreSQL's state at the time of the

@@ -7,10 +7,10 @@ import {
   instanceEventMetricFamilies,
   instanceMetricFamilies,
   collectInstanceSamples,
-} from '../core/metrics/instance';
+} from '../core/reporting/metrics/instance';
 import { checkInstanceHealth, type InstanceHealth } from './health-server';
-import { type PostgresStatistics } from '../core/metrics/postgres';
-import { type InterruptionReason } from '../core/protocol';
+import { type PostgresStatistics } from '../core/reporting/metrics/postgres';
+import { type InterruptionReason } from '../core/model/protocol';
 
 /** Records PostgreSQL lifecycle events. */
 export interface PostgresMetricsRecorder {

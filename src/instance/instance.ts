@@ -4,18 +4,18 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createActor, waitFor } from 'xstate';
 import { type ControlResponse } from '../adapters/control/client';
-import { errorMessage } from '../core/errors';
+import { errorMessage } from '../core/base/errors';
 import {
   answerLeaseExtensionRequest,
   updateLeaseExtensionDeadline,
   remainingLeaseExtensionMs,
-} from '../core/failover/lease-extension';
+} from '../core/availability/failover/lease-extension';
 import {
   type Assignment,
   type LeaseExtensionResponse,
   type LeaseExtensionRequest,
   type Report,
-} from '../core/protocol';
+} from '../core/model/protocol';
 import { DEFAULT_SHUTDOWN_TIMEOUTS } from './postgres/stopping';
 import { HeartbeatSender } from './lease/heartbeats';
 import { type InstanceHealth } from './health-server';
@@ -31,7 +31,7 @@ import {
 } from './lease/assignment-validation';
 import { type InstanceOptions, type InstanceRuntime } from './ports';
 import { LeaseKeeper } from './lease/lease-keeper';
-import { LedgerKeeper } from './rollback/ledger-keeper';
+import { LedgerKeeper } from './outdated-state/ledger-keeper';
 
 /**
  * Time reserved for escalating a shutdown before the grace period ends and Docker sends SIGKILL.

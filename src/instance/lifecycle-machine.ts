@@ -3,10 +3,10 @@
  * decision is based on current observations, so the loop holds no PostgreSQL state that could
  * become stale.
  */
-import { backoffMs } from '../core/backoff';
+import { backoffMs } from '../core/base/backoff';
 import { assign, fromPromise, setup } from 'xstate';
-import { OperatingError, errorMessage } from '../core/errors';
-import { type ServerProblem } from '../core/protocol';
+import { OperatingError, errorMessage } from '../core/base/errors';
+import { type ServerProblem } from '../core/model/protocol';
 import { type InstanceAction } from './next-action/action';
 import { type ActionDecision } from './next-action/next-action';
 

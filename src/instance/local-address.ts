@@ -1,6 +1,6 @@
 /** Determines the IP address that peers use to connect to this server. */
 import { networkInterfaces } from 'node:os';
-import { subnetContainsAddress } from '../core/spec/subnet';
+import { subnetContainsAddress } from '../core/base/subnet';
 
 /**
  * The address is cached because listing network interfaces is expensive and the address changes

@@ -15,8 +15,8 @@ import {
   type ServerProblem,
   type Report,
   type VolumeReport,
-} from '../core/protocol';
-import { MAX_RETAINED_INTERRUPTIONS } from '../core/interruptions';
+} from '../core/model/protocol';
+import { MAX_RETAINED_INTERRUPTIONS } from '../core/reconcile/interruptions';
 import { type DatabaseWarningsReport } from '../core/postgres/types';
 import { type Lsn } from '../core/postgres/lsn';
 import { type InitialDatabaseInfo, type ServerDetails } from '../adapters/postgres/observe';
@@ -24,8 +24,8 @@ import { type LocalServerState, type LeasePermissions } from './next-action/fact
 import { type InstanceComponent, type ComponentReportFields } from './instance-component';
 import { needsUpstream, type RejoinState } from './rejoin/rejoin-method';
 import { EMPTY_VOLUME_MARKERS, type VolumeMarkers } from './volume/volume';
-import { type UpgradeAttemptReport } from '../core/major-upgrade/protocol';
-import { type Upstream, type WalPosition } from '../core/replication/types';
+import { type UpgradeAttemptReport } from '../core/model/protocol/major-upgrade';
+import { type Upstream, type WalPosition } from '../core/postgres/replication-types';
 
 export interface InstanceIdentity {
   readonly cluster: string;

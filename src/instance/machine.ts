@@ -1,6 +1,6 @@
 import { writeFileDurably } from '../adapters/postgres/durable-files';
 import { detectPostgresMajorVersion } from '../adapters/postgres/new-data-directory';
-import { streamingPassfilePath, type ServerEnvironment } from '../core/postgres/settings';
+import { streamingPassfilePath, type ServerEnvironment } from '../core/databases/settings';
 import { mkdir, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TlsFiles } from '../adapters/tls/certificates';

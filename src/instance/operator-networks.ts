@@ -4,8 +4,8 @@
  */
 import { networkInterfaces } from 'node:os';
 import { OperatorDirectory } from '../adapters/control/operator-directory';
-import { OPERATOR_PORT } from '../core/names';
-import { containsSubnet, formatSubnet, parseSubnet, type Subnet } from '../core/spec/subnet';
+import { OPERATOR_PORT } from '../core/base/names';
+import { containsSubnet, formatSubnet, parseSubnet, type Subnet } from '../core/base/subnet';
 
 /**
  * Returns the shared networks as CIDR blocks, or an empty list if the operators' addresses cannot

@@ -7,10 +7,10 @@ import {
   type NewDataDirectoryOptions,
 } from '../adapters/postgres/new-data-directory';
 import { advanceSlots, dropStaleLogicalSlots, reconcileSlots } from '../adapters/postgres/slots';
-import { errorMessage, OperatingError } from '../core/errors';
-import { renderSettings } from '../core/postgres/settings';
-import { type SyncOverride, type SyncStandbySet } from '../core/protocol';
-import { renderSynchronousStandbyNames } from '../core/replication/sync';
+import { errorMessage, OperatingError } from '../core/base/errors';
+import { renderSettings } from '../core/databases/settings';
+import { type SyncOverride, type SyncStandbySet } from '../core/model/protocol';
+import { renderSynchronousStandbyNames } from '../core/availability/replication/sync';
 import { checkpointBeforeShutdown, runRequestedCheckpoint } from './postgres/checkpoint';
 import {
   reconfigurePostgres,
@@ -74,10 +74,10 @@ import {
   fetchPeerTimelineHistories,
   isTimelineForkRequested,
   openArchiveForPeers,
-} from './rollback/timeline-fork';
+} from './outdated-state/timeline-fork';
 import { takeOverManualRun } from './manual-runs/manual-takeover';
-import { quarantineDiscardedArchive } from './rollback/discarded-archive';
-import { measureWalEnd } from './rollback/measure-wal';
+import { quarantineDiscardedArchive } from './outdated-state/discarded-archive';
+import { measureWalEnd } from './outdated-state/measure-wal';
 import { cancelUpgrade, performUpgradeStep } from './major-upgrade/actions';
 import { markUpgradedDataUsed } from './major-upgrade/volume';
 

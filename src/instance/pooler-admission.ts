@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Log } from '../adapters/log';
-import { errorMessage } from '../core/errors';
+import { errorMessage } from '../core/base/errors';
 
 /** A hung disk must not delay the routing reports. */
 const WAIT_MS = 500;

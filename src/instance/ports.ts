@@ -5,13 +5,13 @@ import {
   type InterruptionReason,
   type LeaseExtensionRequest,
   type VolumeReport,
-} from '../core/protocol';
+} from '../core/model/protocol';
 import { type LocalPostgres } from './postgres/local-postgres';
 import { type InstanceIdentity, type LocalState, type PersistedVolumeState } from './local-state';
 import { type InstanceComponent } from './instance-component';
 import { type Watchdog } from './lease/watchdog';
 import { type InstanceAction } from './next-action/action';
-import { type LedgerStorage } from './rollback/ledger-keeper';
+import { type LedgerStorage } from './outdated-state/ledger-keeper';
 
 /** The subset of `LocalPostgres` needed to observe, stop and fence the server. */
 export type PostgresPort = Pick<

@@ -1,7 +1,7 @@
 /** Assembles the workers that check PostgreSQL from the outside, as a client or a DBA would. */
 import { type Log } from '../adapters/log';
-import { OperatingError } from '../core/errors';
-import { type ServerActivity } from '../core/protocol';
+import { OperatingError } from '../core/base/errors';
+import { type ServerActivity } from '../core/model/protocol';
 import { type InstanceComponent } from './instance-component';
 import { ActivityMonitor, type ActivityMonitorOptions } from './postgres/activity-monitor';
 import { ConnectionProbe } from './postgres/connection-probe';

@@ -3,23 +3,23 @@
  * apply`, a watched file or Git.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { isSameSpec } from '../core/spec/compare';
-import { type ExistingCluster } from '../core/spec/existing-clusters';
-import { OperatingError } from '../core/errors';
-import { CLUSTER_LABEL, specRecordName, stateRecordName } from '../core/names';
+import { isSameSpec } from '../core/model/spec/compare';
+import { type ExistingCluster } from '../core/model/spec/existing-clusters';
+import { OperatingError } from '../core/base/errors';
+import { CLUSTER_LABEL, specRecordName, stateRecordName } from '../core/base/names';
 import {
   type FormerDefault,
   type Spec,
   type SpecRecord,
   type SpecSource,
   type AppliedGitRevision,
-} from '../core/spec/spec';
-import { type ClusterIdentity, type ClusterState } from '../core/state';
-import { type Store, type StoredRecord } from '../core/ports';
-import { identityRecordName } from '../core/recovery/identity';
-import { listFormerDefaults } from '../core/spec/former-defaults';
-import { withActiveStorage } from '../core/storage/active';
-import { getDataVersion } from '../core/major-upgrade/task';
+} from '../core/model/spec/spec';
+import { type ClusterIdentity, type ClusterState } from '../core/model/state';
+import { type Store, type StoredRecord } from '../core/model/ports';
+import { identityRecordName } from '../core/availability/recovery-files/identity';
+import { listFormerDefaults } from '../core/model/spec/former-defaults';
+import { withActiveStorage } from '../core/swarm/storage/active';
+import { getDataVersion } from '../core/model/major-upgrade-task';
 
 export interface SpecSubmission {
   readonly spec: Spec;

@@ -1,6 +1,6 @@
 /** Translates the options of `pgswarm operator` into the equivalent environment variables. */
 import { parseArgs } from 'node:util';
-import { errorMessage, OperatingError } from '../core/errors';
+import { errorMessage, OperatingError } from '../core/base/errors';
 
 export const OPERATOR_USAGE =
   'Usage: pgswarm operator [--watch DIR]\n\n' +

@@ -6,8 +6,8 @@ import { once } from 'node:events';
 import { DUMP_API_PATH } from '../adapters/control/peer-server';
 import { SignedHttpClient } from '../adapters/control/signed-client';
 import { decodeControlKey, deriveSecrets, readRootKey } from '../adapters/keys';
-import { DUMP_KEEPALIVE_MS, type StreamedDumpRequest } from '../core/backup/streamed-dump';
-import { NEXT_ROOT_KEY_FILE, PEER_PORT, ROOT_KEY_FILE, serviceName } from '../core/names';
+import { DUMP_KEEPALIVE_MS, type StreamedDumpRequest } from '../core/backups/streamed-dump';
+import { NEXT_ROOT_KEY_FILE, PEER_PORT, ROOT_KEY_FILE, serviceName } from '../core/base/names';
 
 export interface DumpRelayRequest {
   readonly cluster: string;

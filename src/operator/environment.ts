@@ -1,6 +1,9 @@
 /** The operator's configuration, read from environment variables at startup. */
-import { parseGitSettings, type GitSettingsResult as GitSource } from '../core/git/settings';
-import { parseAllowlists, type SpecAllowlists } from '../core/spec/allowlists';
+import {
+  parseGitSettings,
+  type GitSettingsResult as GitSource,
+} from '../core/swarm/installation/git-settings';
+import { parseAllowlists, type SpecAllowlists } from '../core/reconcile/cluster-file/allowlists';
 import { parseMetricsPort } from './metrics-port';
 import { parseWebUiSettings, type WebUiSettings } from './page';
 

@@ -1,9 +1,9 @@
 /** Sends a request to an instance manager on behalf of the CLI. */
 import { SignedHttpClient } from '../adapters/control/signed-client';
 import { decodeControlKey } from '../adapters/keys';
-import { errorMessage, OperatingError } from '../core/errors';
-import { PEER_PORT, serviceName } from '../core/names';
-import { type Reason } from '../core/reasons';
+import { errorMessage, OperatingError } from '../core/base/errors';
+import { PEER_PORT, serviceName } from '../core/base/names';
+import { type Reason } from '../core/base/reasons';
 
 export interface InstanceRequest {
   readonly cluster: string;

@@ -1,6 +1,6 @@
 /** Wrappers that collect metrics for the control loop and the store. */
-import { OperatingError, type ErrorKind } from '../core/errors';
-import { type Clock, type Store } from '../core/ports';
+import { OperatingError, type ErrorKind } from '../core/base/errors';
+import { type Clock, type Store } from '../core/model/ports';
 import { type ClusterReconcileLoop } from './cluster/cluster-machine';
 import { type OperatorMetricsRecorder } from './operator-metrics';
 

@@ -5,9 +5,9 @@
  */
 import { appendFile, mkdir, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { errorMessage, OperatingError } from '../core/errors';
-import { stripFormatVersion, withFormatVersion } from '../core/format-version';
-import { historyEntryKey, type HistoryEntry } from '../core/history';
+import { errorMessage, OperatingError } from '../core/base/errors';
+import { stripFormatVersion, withFormatVersion } from '../core/base/format-version';
+import { historyEntryKey, type HistoryEntry } from '../core/reconcile/history';
 import { type Log } from '../adapters/log';
 import { awaitWithTimeout } from '../adapters/timeout';
 

@@ -18,9 +18,9 @@ import {
   stateRecordName,
   type KeyFingerprints,
   type SecretPurpose,
-} from '../core/names';
-import { type ClusterState } from '../core/state';
-import { type Clock, type Store } from '../core/ports';
+} from '../core/base/names';
+import { type ClusterState } from '../core/model/state';
+import { type Clock, type Store } from '../core/model/ports';
 
 /**
  * How long a cluster's UID is cached. This limits how long followers use a stale UID after the

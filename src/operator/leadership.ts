@@ -5,7 +5,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Log } from '../adapters/log';
 import { awaitWithTimeout } from '../adapters/timeout';
-import { errorMessage, OperatingError } from '../core/errors';
+import { errorMessage, OperatingError } from '../core/base/errors';
 import {
   chooseLeaderLeaseMs,
   decideLeadership,
@@ -22,11 +22,11 @@ import {
   type OperatorIdentity,
   type RenewalDelay,
   SLOW_RENEWAL_MEMORY_MS,
-} from '../core/failover/leadership';
-import { LEADER_RECORD_NAME } from '../core/names';
-import { type Clock, type Store, type StoredRecord } from '../core/ports';
+} from '../core/availability/failover/leadership';
+import { LEADER_RECORD_NAME } from '../core/base/names';
+import { type Clock, type Store, type StoredRecord } from '../core/model/ports';
 import { ignoreAbortError } from '../adapters/abort';
-import { type Resignation } from '../core/overlay/resignation';
+import { type Resignation } from '../core/availability/overlay/resignation';
 import { alignDelay } from '../adapters/align-delay';
 
 export interface LeaderElectionPorts {

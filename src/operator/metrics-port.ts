@@ -1,6 +1,6 @@
 /** Parses `PGSWARM_METRICS_PORT`. Null means that metrics are disabled. */
-import { OperatingError } from '../core/errors';
-import { METRICS_PORT } from '../core/names';
+import { OperatingError } from '../core/base/errors';
+import { METRICS_PORT } from '../core/base/names';
 
 export function parseMetricsPort(value: string | undefined): number | null {
   if (value === undefined || value === '') return METRICS_PORT;

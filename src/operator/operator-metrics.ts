@@ -2,11 +2,14 @@
 import { MetricsRegistry } from '../adapters/metrics/exposition';
 import { monitorEventLoopDelay } from '../adapters/metrics/event-loop-delay';
 import { processMetricSource } from '../adapters/metrics/process-source';
-import { type ErrorKind } from '../core/errors';
-import { clusterMetricFamilies, collectClusterSamples } from '../core/metrics/cluster';
-import { buildMetricSamples } from '../core/metrics/family';
-import { operatorEventMetricFamilies, operatorMetricFamilies } from '../core/metrics/operator';
-import { type ClusterStatus } from '../core/status';
+import { type ErrorKind } from '../core/base/errors';
+import { clusterMetricFamilies, collectClusterSamples } from '../core/reporting/metrics/cluster';
+import { buildMetricSamples } from '../core/reporting/metrics/family';
+import {
+  operatorEventMetricFamilies,
+  operatorMetricFamilies,
+} from '../core/reporting/metrics/operator';
+import { type ClusterStatus } from '../core/reporting/status';
 
 /** Records operator events as metrics. */
 export interface OperatorMetricsRecorder {

@@ -3,11 +3,11 @@
  * callers to the leader.
  */
 import { type AssignmentPollRequest } from '../adapters/control/server';
-import { type ClusterObservation } from '../core/observation';
-import { OperatingError, errorMessage } from '../core/errors';
-import { buildClusterSummary, type DashboardData } from '../core/overview';
-import { type ObservedNode } from '../core/observation';
-import { hasClusterPrefix, type KeyFingerprints } from '../core/names';
+import { type ClusterObservation } from '../core/model/observation';
+import { OperatingError, errorMessage } from '../core/base/errors';
+import { buildClusterSummary, type DashboardData } from '../core/reporting/overview';
+import { type ObservedNode } from '../core/model/observation';
+import { hasClusterPrefix, type KeyFingerprints } from '../core/base/names';
 import {
   updateLeadershipTransferAttempts,
   findPreferredLeaderNode,
@@ -19,16 +19,20 @@ import {
   topologyKey,
   trackTopologyStability,
   type TopologyStability,
-} from '../core/failover/placement';
-import { type HeartbeatResponse, type NotLeaderResponse, type Report } from '../core/protocol';
-import { type ClusterView } from '../core/situation';
-import { type SpecRecord } from '../core/spec/spec';
-import { type GitSourceProblem, type ClusterStatus } from '../core/status';
+} from '../core/availability/failover/placement';
+import {
+  type HeartbeatResponse,
+  type NotLeaderResponse,
+  type Report,
+} from '../core/model/protocol';
+import { type ClusterView } from '../core/model/situation';
+import { type SpecRecord } from '../core/model/spec/spec';
+import { type GitSourceProblem, type ClusterStatus } from '../core/reporting/status';
 import { type SwarmLeadershipBalancer } from './swarm-leadership-balancer';
 import { ClusterController, type ControllerPorts } from './cluster/controller';
-import { type ClusterStatuses } from '../core/notifications/ledger';
-import { listOverlayFaults } from '../core/overlay/faults';
-import { isCutOff, type OverlayView } from '../core/overlay/links';
+import { type ClusterStatuses } from '../core/reporting/notifications/ledger';
+import { listOverlayFaults } from '../core/reporting/doctor/overlay-faults';
+import { isCutOff, type OverlayView } from '../core/availability/overlay/links';
 import {
   findNextOperator,
   findOutage,
@@ -37,7 +41,7 @@ import {
   turnDurationMs,
   type Resignation,
   type TurnsTaken,
-} from '../core/overlay/resignation';
+} from '../core/availability/overlay/resignation';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 /** The interval for listing store records in the absence of Docker events. */

@@ -1,11 +1,25 @@
 /** Exchanges probes with the other operators, and tracks which overlay links are broken. */
 import { type Log } from '../adapters/log';
-import { errorMessage } from '../core/errors';
-import { listOverlayFaults, listOverlayWarnings, type OverlayFault } from '../core/overlay/faults';
-import { buildLinkReports, createLink, isBroken, isCutOff } from '../core/overlay/links';
-import { PROBE_INTERVAL_MS, recordProbe, SILENCE_MS } from '../core/overlay/links';
-import { type Link, type OperatorPeer, type OverlayView, type Probe } from '../core/overlay/links';
-import { type Clock } from '../core/ports';
+import { errorMessage } from '../core/base/errors';
+import {
+  listOverlayFaults,
+  listOverlayWarnings,
+  type OverlayFault,
+} from '../core/reporting/doctor/overlay-faults';
+import {
+  buildLinkReports,
+  createLink,
+  isBroken,
+  isCutOff,
+} from '../core/availability/overlay/links';
+import { PROBE_INTERVAL_MS, recordProbe, SILENCE_MS } from '../core/availability/overlay/links';
+import {
+  type Link,
+  type OperatorPeer,
+  type OverlayView,
+  type Probe,
+} from '../core/availability/overlay/links';
+import { type Clock } from '../core/model/ports';
 import { alignDelay } from '../adapters/align-delay';
 
 const LIST_EVERY_MS = 15_000;

@@ -3,7 +3,7 @@ import { ProbeSocket } from '../adapters/control/overlay-probes';
 import { type SigningKeys } from '../adapters/control/signing';
 import { type Docker } from '../adapters/swarm/docker';
 import { listRunningOperators } from '../adapters/swarm/operators';
-import { OPERATOR_PORT } from '../core/names';
+import { OPERATOR_PORT } from '../core/base/names';
 import { OverlayMonitor, type OverlayMonitorPorts } from './overlay-monitor';
 
 /** The MTU of an overlay network with Docker's default settings. */

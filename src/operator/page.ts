@@ -1,7 +1,7 @@
 /** The optional web UI, which every operator serves on a separate port. */
 import { createLeaderDispatcher, type LocalServerPorts } from '../adapters/control/local-server';
 import { createWebUiServer } from '../adapters/page/server';
-import { OperatingError } from '../core/errors';
+import { OperatingError } from '../core/base/errors';
 import { type Keyring } from './keyring';
 
 export interface WebUiAccess {

@@ -1,10 +1,10 @@
 /** Reports the applications that could bypass `postgres.hba`, whether or not they have a session. */
 import { type Log } from '../adapters/log';
-import { type ClusterWarning } from '../core/conditions/warnings';
-import { describeBypassingClients } from '../core/endpoint/private-network';
-import { errorMessage } from '../core/errors';
-import { networkName } from '../core/names';
-import { type Spec } from '../core/spec/spec';
+import { type ClusterWarning } from '../core/reporting/conditions/warnings';
+import { describeBypassingClients } from '../core/swarm/endpoint/private-network';
+import { errorMessage } from '../core/base/errors';
+import { networkName } from '../core/base/names';
+import { type Spec } from '../core/model/spec/spec';
 
 const CHECK_INTERVAL_MS = 10_000;
 /** Fewer consecutive failures are normal during a Swarm election. */

@@ -1,9 +1,9 @@
 /** Adds events from outside the control loop to a cluster's history. */
-import { OperatingError } from '../core/errors';
-import { stateRecordName } from '../core/names';
-import { type Store } from '../core/ports';
-import { type ClusterEvent, type ClusterState } from '../core/state';
-import { appendClusterEvent } from '../core/transitions/roles';
+import { OperatingError } from '../core/base/errors';
+import { stateRecordName } from '../core/base/names';
+import { type Store } from '../core/model/ports';
+import { type ClusterEvent, type ClusterState } from '../core/model/state';
+import { appendClusterEvent } from '../core/reconcile/transitions/roles';
 
 /** The maximum number of attempts if a write conflicts with one of the controller's writes. */
 const MAX_WRITE_ATTEMPTS = 5;

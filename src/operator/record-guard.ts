@@ -1,10 +1,10 @@
 /** Keeps Docker from removing the records as unused configs, and notices clusters that have lost them. */
 import { type Log } from '../adapters/log';
-import { type ClusterWarning } from '../core/conditions/warnings';
-import { errorMessage } from '../core/errors';
-import { specRecordName } from '../core/names';
-import { type Store, type StoredRecord } from '../core/ports';
-import { selectProtectedRecords } from '../core/recovery/lost-records';
+import { type ClusterWarning } from '../core/reporting/conditions/warnings';
+import { errorMessage } from '../core/base/errors';
+import { specRecordName } from '../core/base/names';
+import { type Store, type StoredRecord } from '../core/model/ports';
+import { selectProtectedRecords } from '../core/reporting/doctor/lost-records';
 
 const CHECK_INTERVAL_MS = 20_000;
 /** Fewer consecutive failures are normal during a Swarm election. */

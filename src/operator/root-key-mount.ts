@@ -7,7 +7,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Log } from '../adapters/log';
 import { type RootKeyMountResult } from '../adapters/swarm/root-key';
-import { errorMessage } from '../core/errors';
+import { errorMessage } from '../core/base/errors';
 
 export interface RootKeyMountPorts {
   readonly mount: () => Promise<RootKeyMountResult>;

@@ -3,7 +3,7 @@ import { readdir, readFile } from 'node:fs/promises';
 import { askOperator } from '../adapters/control/local-server';
 import { type ApiRoute } from '../adapters/control/routes';
 import { type SigningKeys } from '../adapters/control/signing';
-import { OPERATOR_PORT } from '../core/names';
+import { OPERATOR_PORT } from '../core/base/names';
 
 const REQUEST = { method: 'POST', path: '/v1/commands', body: {} } as const;
 const TIMEOUT_MS = 2_500;

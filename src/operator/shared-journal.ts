@@ -3,8 +3,8 @@ import { askOperator } from '../adapters/control/local-server';
 import { type ApiRoute } from '../adapters/control/routes';
 import { type SigningKeys } from '../adapters/control/signing';
 import { type Log } from '../adapters/log';
-import { errorMessage } from '../core/errors';
-import { mergeHistories, type HistoryEntry } from '../core/history';
+import { errorMessage } from '../core/base/errors';
+import { mergeHistories, type HistoryEntry } from '../core/reconcile/history';
 import { type EventJournal } from './journal';
 
 const PATH = '/v1/journal';

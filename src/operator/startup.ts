@@ -5,8 +5,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { type Log } from '../adapters/log';
 import { type Docker } from '../adapters/swarm/docker';
 import { findOperatorImage } from '../adapters/swarm/root-key';
-import { OperatingError, errorMessage } from '../core/errors';
-import { OPERATOR_PORT, OPERATOR_SERVICE } from '../core/names';
+import { OperatingError, errorMessage } from '../core/base/errors';
+import { OPERATOR_PORT, OPERATOR_SERVICE } from '../core/base/names';
 
 /** Retry interval for dependencies that are not yet available after a node boots. */
 const RETRY_MS = 2_000;

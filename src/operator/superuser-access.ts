@@ -5,8 +5,8 @@
 import { randomUUID } from 'node:crypto';
 import { SUPERUSER_API_PATH } from '../adapters/control/peer-server';
 import { decodeControlKey, deriveSuperuserPassword } from '../adapters/keys';
-import { errorMessage } from '../core/errors';
-import { SUPERUSER_PASSWORD_LIFETIME_MS, SUPERUSER_ROLE } from '../core/names';
+import { errorMessage } from '../core/base/errors';
+import { SUPERUSER_PASSWORD_LIFETIME_MS, SUPERUSER_ROLE } from '../core/base/names';
 import { askInstance } from './instance-request';
 
 export interface SuperuserLoginRequest {

@@ -3,20 +3,20 @@
  * enabled this feature.
  */
 import { type Log } from '../adapters/log';
-import { errorMessage } from '../core/errors';
-import { type ClusterWarning } from '../core/conditions/warnings';
+import { errorMessage } from '../core/base/errors';
+import { type ClusterWarning } from '../core/reporting/conditions/warnings';
 import {
   describeRoleChangeRisk,
   findDemotionObstacle,
   type Workloads,
-} from '../core/swarm/other-services';
-import { lacksManagerFaultTolerance } from '../core/what-if/quorum-loss';
+} from '../core/reporting/doctor/other-services';
+import { lacksManagerFaultTolerance } from '../core/reporting/what-if/quorum-loss';
 import {
   adviseOnSwarmLeader,
   findSwarmLeaderOnPrimaryNode,
   planSwarmLeadershipTransfer,
-} from '../core/failover/swarm-lead';
-import { type ObservedNode } from '../core/observation';
+} from '../core/availability/failover/swarm-lead';
+import { type ObservedNode } from '../core/model/observation';
 
 export interface SwarmLeadershipBalancerPorts {
   /** Whether new leadership transfers may start. An interrupted transfer is always completed. */

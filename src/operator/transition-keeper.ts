@@ -1,16 +1,16 @@
 /** Stores when each condition changed, so that the next leader can show the same times. */
 import { isDeepStrictEqual } from 'node:util';
 import { type Log } from '../adapters/log';
-import { type Condition } from '../core/conditions/tracking';
+import { type Condition } from '../core/reporting/conditions/tracking';
 import {
   backdateCondition,
   encodeTransitions,
   type TransitionTimes,
-} from '../core/conditions/transition-times';
-import { errorMessage } from '../core/errors';
-import { TRANSITIONS_RECORD_NAME } from '../core/names';
-import { type ClusterStatuses } from '../core/notifications/ledger';
-import { type Clock, type Store } from '../core/ports';
+} from '../core/reporting/conditions/transition-times';
+import { errorMessage } from '../core/base/errors';
+import { TRANSITIONS_RECORD_NAME } from '../core/base/names';
+import { type ClusterStatuses } from '../core/reporting/notifications/ledger';
+import { type Clock, type Store } from '../core/model/ports';
 
 const SAVE_INTERVAL_MS = 30_000;
 

@@ -1,15 +1,15 @@
 /** Validates a file from Git or the watched directory with the checks of `pgswarm apply`. */
 import { validateDocument, type ValidationResult } from '../adapters/files/documents';
 import { type ImageClient } from '../adapters/swarm/images';
-import { NO_CLUSTER_LABEL_VALUE } from '../core/names';
-import { type Store, type Swarm } from '../core/ports';
-import { identityRecordName } from '../core/recovery/identity';
-import { checkSourceArchive, findLatestSource } from '../core/restore/outdated-source';
-import { type SpecAllowlists } from '../core/spec/allowlists';
-import { divideClusters, type SourceClusters } from '../core/spec/file-sources';
-import { checkImageVersion } from '../core/spec/image-version';
-import { type FileSource, type SpecRecord } from '../core/spec/spec';
-import { type ClusterIdentity } from '../core/state';
+import { NO_CLUSTER_LABEL_VALUE } from '../core/base/names';
+import { type Store, type Swarm } from '../core/model/ports';
+import { identityRecordName } from '../core/availability/recovery-files/identity';
+import { checkSourceArchive, findLatestSource } from '../core/backups/restore/outdated-source';
+import { type SpecAllowlists } from '../core/reconcile/cluster-file/allowlists';
+import { divideClusters, type SourceClusters } from '../core/model/spec/file-sources';
+import { checkImageVersion } from '../core/reconcile/cluster-file/image-version';
+import { type FileSource, type SpecRecord } from '../core/model/spec/spec';
+import { type ClusterIdentity } from '../core/model/state';
 import { listExistingClusters, readFormerDefaults } from './accept-spec';
 import { type Operator } from './operator';
 

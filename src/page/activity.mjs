@@ -1,6 +1,6 @@
 /**
  * Renders the primary's connections, its oldest transactions, and who blocks whom.
- * @typedef {import('../core/overview').ClusterDetail} ClusterDetail
+ * @typedef {import('../core/reporting/overview').ClusterDetail} ClusterDetail
  */
 import { h } from './dom.mjs';
 import { formatCount, formatDuration } from './format.mjs';
@@ -35,7 +35,7 @@ export function renderActivity({ cluster, activity, servers, primary }) {
   );
 }
 
-/** @param {readonly import('../core/protocol/postgres-report').SessionActivity[]} sessions */
+/** @param {readonly import('../core/model/protocol/postgres-report').SessionActivity[]} sessions */
 function renderSessions(sessions) {
   const rows = sessions.map((session) => {
     const { pid, role, database, application, state, transactionSeconds: seconds } = session;

@@ -1,6 +1,6 @@
 /**
  * Renders the cluster tabs, and the cluster list that appears when no cluster is selected.
- * @typedef {import('../core/overview').ClusterSummary} ClusterSummary
+ * @typedef {import('../core/reporting/overview').ClusterSummary} ClusterSummary
  */
 import { h, renderIcon, renderMessage } from './dom.mjs';
 import { formatBytes } from './format.mjs';

@@ -1,7 +1,7 @@
 /**
  * Renders the cluster's conditions. Problems are always visible, and the rest are collapsed.
- * @typedef {import('../core/overview').ClusterDetail} ClusterDetail
- * @typedef {import('../core/status').Condition} Condition
+ * @typedef {import('../core/reporting/overview').ClusterDetail} ClusterDetail
+ * @typedef {import('../core/reporting/status').Condition} Condition
  */
 import { h, renderIcon, renderMessage, renderTime } from './dom.mjs';
 import { formatDuration } from './format.mjs';

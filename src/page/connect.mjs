@@ -1,7 +1,7 @@
 /** Renders the addresses that applications should connect to. */
 import { h } from './dom.mjs';
 
-/** @param {import('../core/overview').ClusterDetail} detail */
+/** @param {import('../core/reporting/overview').ClusterDetail} detail */
 export function renderConnectPanel(detail) {
   const { cluster, endpoints = [], endpointStatuses = [], hostNames = [], servers } = detail;
   const hasEndpoint = endpoints.length > 0;
@@ -45,7 +45,7 @@ export function renderConnectPanel(detail) {
   );
 }
 
-/** @param {import('../core/endpoint/types').EndpointStatus} status */
+/** @param {import('../core/model/types/endpoint').EndpointStatus} status */
 function describeLoad({ node, kind, load }) {
   const subject = kind === 'ro' ? `${node} (read-only)` : node;
   if (load === undefined) return `${subject}: the number of clients is unknown`;

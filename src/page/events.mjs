@@ -1,7 +1,7 @@
 /**
  * Renders the cluster's events on a time axis and as a list, newest first.
- * @typedef {import('../core/overview').ClusterDetail} ClusterDetail
- * @typedef {import('../core/state').ClusterEvent} ClusterEvent
+ * @typedef {import('../core/reporting/overview').ClusterDetail} ClusterDetail
+ * @typedef {import('../core/model/state').ClusterEvent} ClusterEvent
  * @typedef {import('./dom.mjs').Icon} Icon
  */
 import { h, renderIcon, renderMessage, renderTime } from './dom.mjs';

@@ -1,7 +1,7 @@
 /**
  * Renders the top of a cluster's page: its name, phase and key facts, and the operator's activity.
- * @typedef {import('../core/overview').ClusterDetail} ClusterDetail
- * @typedef {import('../core/status').ClusterPhase} Phase
+ * @typedef {import('../core/reporting/overview').ClusterDetail} ClusterDetail
+ * @typedef {import('../core/reporting/status').ClusterPhase} Phase
  * @typedef {import('./dom.mjs').Icon} Icon
  */
 import { listFailedConditions } from './conditions.mjs';
@@ -61,7 +61,7 @@ export function renderHeadline(cluster, nowMs) {
 const renderFact = (name, value) => h('div', {}, h('dt', {}, name), h('dd', {}, value));
 
 /**
- * @param {import('../core/state').LastRoleChange} change
+ * @param {import('../core/model/state').LastRoleChange} change
  * @param {number} nowMs
  */
 function renderLastChange(change, nowMs) {
@@ -74,7 +74,7 @@ function renderLastChange(change, nowMs) {
   return h('span', {}, `${text.join(', ')}, `, renderTime(at, formatRelativeTime(at, nowMs)));
 }
 
-/** @param {import('../core/state').LastRoleChange} failover */
+/** @param {import('../core/model/state').LastRoleChange} failover */
 function formatDataLoss({ loss, lostBytes }) {
   if (loss === 'none') return 'no data lost';
   if (loss === 'measured') return `${formatBytes(lostBytes)} lost`;
@@ -153,7 +153,7 @@ const PHASE_ORDER = /** @type {const} */ (['electing', 'checkpointing', 'stoppin
 
 /**
  * Renders the phases of a switchover or failover and highlights the current phase.
- * @param {import('../core/state').RoleChange} change
+ * @param {import('../core/model/state').RoleChange} change
  */
 function renderRoleChangeProgress({ kind, from, to, phase }) {
   const phases = PHASE_ORDER.filter((each) =>

@@ -1,6 +1,6 @@
 /**
  * Uses uPlot to chart each standby's replication lag. Sampling starts when the page is opened.
- * @typedef {import('../core/overview').ClusterDetail} ClusterDetail
+ * @typedef {import('../core/reporting/overview').ClusterDetail} ClusterDetail
  * @typedef {{ readonly atMs: number, readonly lags: Readonly<Record<string, number | null>> }} Sample
  */
 import { h } from './dom.mjs';

@@ -1,6 +1,6 @@
 /**
  * Renders the running operations and those that are waiting.
- * @typedef {import('../core/overview').ClusterDetail} ClusterDetail
+ * @typedef {import('../core/reporting/overview').ClusterDetail} ClusterDetail
  */
 import { h, renderIcon } from './dom.mjs';
 

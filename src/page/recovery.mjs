@@ -1,8 +1,8 @@
 /**
  * Renders each server's recovery window, the backups and the backup schedules.
- * @typedef {import('../core/overview').ClusterDetail} ClusterDetail
- * @typedef {import('../core/status').BackupStatus} BackupStatus
- * @typedef {import('../core/status').ServerStatus} ServerStatus
+ * @typedef {import('../core/reporting/overview').ClusterDetail} ClusterDetail
+ * @typedef {import('../core/reporting/status').BackupStatus} BackupStatus
+ * @typedef {import('../core/reporting/status').ServerStatus} ServerStatus
  */
 import { h, renderIcon, renderTime } from './dom.mjs';
 import {

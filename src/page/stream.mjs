@@ -1,8 +1,8 @@
 /**
  * Receives live updates from the operator. EventSource reconnects after most failures, but it does
  * not detect a stalled connection or retry a rejected request, so this module handles both.
- * @typedef {import('../core/overview').DashboardData} DashboardData
- * @typedef {import('../core/overview').DashboardUpdate} DashboardUpdate
+ * @typedef {import('../core/reporting/overview').DashboardData} DashboardData
+ * @typedef {import('../core/reporting/overview').DashboardUpdate} DashboardUpdate
  *
  * @typedef {object} Listener
  * @property {(overview: DashboardData) => void} onUpdate

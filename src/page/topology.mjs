@@ -1,9 +1,9 @@
 /**
  * Renders the primary, the standbys and the replication links between them.
- * @typedef {import('../core/overview').ClusterDetail} ClusterDetail
- * @typedef {import('../core/status').ServerStatus} ServerStatus
- * @typedef {import('../core/status').PrimaryLeaseStatus} Lease
- * @typedef {import('../core/storage/types').VolumeSpace} VolumeSpace
+ * @typedef {import('../core/reporting/overview').ClusterDetail} ClusterDetail
+ * @typedef {import('../core/reporting/status').ServerStatus} ServerStatus
+ * @typedef {import('../core/reporting/status').PrimaryLeaseStatus} Lease
+ * @typedef {import('../core/model/types/storage').VolumeSpace} VolumeSpace
  * @typedef {import('./dom.mjs').Child} Child
  */
 import { renderConnectPanel } from './connect.mjs';

@@ -24,7 +24,7 @@ import {
   parseWalSegmentName,
   segmentEndLsn,
   DEFAULT_WAL_SEGMENT_BYTES,
-} from '../../src/core/archive/wal-files';
+} from '../../src/core/backups/archive/wal-files';
 import { FakeLeader } from '../integration/support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from '../integration/support/instance-process';
 import { isPrimary } from '../integration/support/reports';

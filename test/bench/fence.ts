@@ -1,6 +1,6 @@
 /**
  * `npm run bench:fence -- -n 20`: measures how long PostgreSQL takes to exit. The lease margins in
- * `src/core/failover/lease.ts` are based on these results. The benchmark runs a local server with
+ * `src/core/availability/failover/lease.ts` are based on these results. The benchmark runs a local server with
  * writing sessions, with and without CPU contention, and does not need Docker.
  */
 import { spawn, type ChildProcess } from 'node:child_process';

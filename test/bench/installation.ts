@@ -1,7 +1,7 @@
 /** Installs the operator in a lab and runs the CLI against it, as a user would. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { type ClusterStatus } from '../../src/core/status';
+import { type ClusterStatus } from '../../src/core/reporting/status';
 import { productImage } from '../lab/images';
 import { Lab, type UpOptions } from '../lab/lab';
 import { resourceName } from '../lab/nodes';

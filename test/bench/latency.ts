@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Browser, type Page } from 'puppeteer-core';
 import { readDocument } from '../../src/adapters/files/documents';
-import { checkAllowlists } from '../../src/core/spec/allowlists';
+import { checkAllowlists } from '../../src/core/reconcile/cluster-file/allowlists';
 import { restrictions } from '../support/restrictions';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
 import { findChromium, openBrowser, serveWebUi, stopServing, TOKEN } from '../page/browser';

@@ -10,8 +10,8 @@ import { parseArgs } from 'node:util';
 import { UpgradeLife } from '../life/major-upgrade/upgrade-life';
 import { Place, CLUSTER } from '../life/place/place';
 import { summarise } from './statistics';
-import { stateRecordName } from '../../src/core/names';
-import { type ClusterState } from '../../src/core/state';
+import { stateRecordName } from '../../src/core/base/names';
+import { type ClusterState } from '../../src/core/model/state';
 
 const repository = resolve(__dirname, '../..');
 const { values } = parseArgs({

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dump, load } from 'js-yaml';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type ClusterStatus } from '../../src/core/status';
+import { type ClusterStatus } from '../../src/core/reporting/status';
 import { type Installation } from './installation';
 import { withDirectAccess } from '../support/documents';
 

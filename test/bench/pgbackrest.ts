@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { chmod, chown, mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { type Compression } from '../../src/core/archive/stored-files';
+import { type Compression } from '../../src/core/backups/archive/stored-files';
 import { findBinDirectory, runAs } from '../integration/support/instance-process';
 
 const run = promisify(execFile);

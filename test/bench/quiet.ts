@@ -8,7 +8,7 @@ import { type AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import { Command, Option } from 'commander';
 import { dump, load } from 'js-yaml';
-import { type Notification } from '../../src/core/notifications/types';
+import { type Notification } from '../../src/core/reporting/notifications/types';
 import { deployPrometheus, removePrometheus } from '../e2e/deploy-prometheus';
 import { type Deployment } from '../e2e/deployment';
 import { findPrometheus } from '../integration/support/prometheus';

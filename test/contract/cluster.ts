@@ -1,10 +1,10 @@
 /** Captures the stored records and status of a running two-server cluster. */
 import { join } from 'node:path';
 import { validateClusterFile } from '../../src/cli/documents';
-import { decide } from '../../src/core/decide';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { buildClusterStatus, type ClusterStatus } from '../../src/core/status';
+import { decide } from '../../src/core/reconcile/decide';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { buildClusterStatus, type ClusterStatus } from '../../src/core/reporting/status';
 import { running } from '../support/cli-ports';
 
 export interface KeptCluster {

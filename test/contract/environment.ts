@@ -1,7 +1,7 @@
 /** Checks the supported environment variables against the code that parses them. */
 import { createLog } from '../../src/adapters/log';
 import { findDockerEndpoint } from '../../src/adapters/swarm/endpoint';
-import { errorMessage } from '../../src/core/errors';
+import { errorMessage } from '../../src/core/base/errors';
 import { parseEndpointEnvironment as parseEndpoint } from '../../src/endpoint/environment';
 import { parseInstanceEnvironment as parseInstance } from '../../src/instance/environment';
 import { parseOperatorEnvironment as parseOperator } from '../../src/operator/environment';

@@ -1,5 +1,5 @@
 /** Builds the health data of an instance manager in a healthy two-server cluster. */
-import { type AssignedTask } from '../../src/core/protocol';
+import { type AssignedTask } from '../../src/core/model/protocol';
 import { type InstanceHealth } from '../../src/instance/health-server';
 import { running } from '../support/world';
 

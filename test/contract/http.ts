@@ -12,8 +12,8 @@ import { createWebhookServer } from '../../src/adapters/git/webhook';
 import { MetricsRegistry } from '../../src/adapters/metrics/exposition';
 import { serveMetrics } from '../../src/adapters/metrics/metrics-server';
 import { createWebUiServer } from '../../src/adapters/page/server';
-import { OperatingError, type ErrorKind } from '../../src/core/errors';
-import { type Reason } from '../../src/core/reasons';
+import { OperatingError, type ErrorKind } from '../../src/core/base/errors';
+import { type Reason } from '../../src/core/base/reasons';
 import { startHealthServer, type InstanceHealth } from '../../src/instance/health-server';
 import {
   createCliRoutes,

@@ -1,16 +1,16 @@
 /** Captures the metrics that are exposed to Prometheus. */
 import { type MetricsRegistry } from '../../src/adapters/metrics/exposition';
-import { clusterMetricFamilies } from '../../src/core/metrics/cluster';
-import { type MetricFamilies } from '../../src/core/metrics/family';
+import { clusterMetricFamilies } from '../../src/core/reporting/metrics/cluster';
+import { type MetricFamilies } from '../../src/core/reporting/metrics/family';
 import {
   instanceEventMetricFamilies,
   instanceMetricFamilies,
-} from '../../src/core/metrics/instance';
+} from '../../src/core/reporting/metrics/instance';
 import {
   operatorEventMetricFamilies,
   operatorMetricFamilies,
-} from '../../src/core/metrics/operator';
-import { processMetricFamilies } from '../../src/core/metrics/process';
+} from '../../src/core/reporting/metrics/operator';
+import { processMetricFamilies } from '../../src/core/reporting/metrics/process';
 import { InstanceMetrics } from '../../src/instance/instance-metrics';
 import { OperatorMetrics } from '../../src/operator/operator-metrics';
 import { healthOf } from './health';

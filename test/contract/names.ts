@@ -2,10 +2,10 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { load } from 'js-yaml';
-import { RULES } from '../../src/core/decide';
-import { type Spec } from '../../src/core/spec/spec';
-import { buildDesiredSwarmObjects } from '../../src/core/swarm/desired';
-import { buildDesiredEndpoints } from '../../src/core/swarm/endpoints';
+import { RULES } from '../../src/core/reconcile/decide';
+import { type Spec } from '../../src/core/model/spec/spec';
+import { buildDesiredSwarmObjects } from '../../src/core/swarm/services/desired';
+import { buildDesiredEndpoints } from '../../src/core/swarm/services/endpoints';
 import { alertRules } from '../support/monitoring';
 import { spec } from '../support/world';
 import { specsRead } from './spec';

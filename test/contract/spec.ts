@@ -2,13 +2,13 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { validateClusterFile } from '../../src/cli/documents';
-import { formatFindings } from '../../src/core/spec/findings';
-import { type Spec } from '../../src/core/spec/spec';
+import { formatFindings } from '../../src/core/model/spec/findings';
+import { type Spec } from '../../src/core/model/spec/spec';
 import { recordFolder } from './recorded';
 import { readDocument } from '../../src/adapters/files/documents';
-import { listFormerDefaults } from '../../src/core/spec/former-defaults';
-import { EMPTY_VALIDATION_CONTEXT } from '../../src/core/spec/free-subnet';
-import { type PostgresCluster } from '../../src/core/spec/generated';
+import { listFormerDefaults } from '../../src/core/model/spec/former-defaults';
+import { EMPTY_VALIDATION_CONTEXT } from '../../src/core/reconcile/cluster-file/free-subnet';
+import { type PostgresCluster } from '../../src/core/model/spec/generated';
 
 /** The fields, keyed by a path such as `spec.servers[].port`. `*` matches any key. */
 export type Fields = Readonly<Record<string, Field>>;

@@ -3,7 +3,7 @@
  * a lagging standby catch up, and do not block the cluster when they fail.
  */
 import { expect } from 'chai';
-import { type BackupStatus, type ClusterStatus } from '../../src/core/status';
+import { type BackupStatus, type ClusterStatus } from '../../src/core/reporting/status';
 import { eventually } from '../support/eventually';
 import { Deployment } from './deployment';
 

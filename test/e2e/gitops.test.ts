@@ -2,8 +2,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { type ClusterState } from '../../src/core/state';
-import { type ClusterStatus } from '../../src/core/status';
+import { type ClusterState } from '../../src/core/model/state';
+import { type ClusterStatus } from '../../src/core/reporting/status';
 import { type Colleague } from '../integration/support/git-server';
 import { Deployment } from './deployment';
 import { formatClusterFile } from './edited-cluster';

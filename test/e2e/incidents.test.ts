@@ -1,8 +1,8 @@
 /** Tests incidents in which every node is up, but applications could not work. */
 import { expect } from 'chai';
 import { Client } from 'pg';
-import { OPERATOR_SERVICE } from '../../src/core/names';
-import { type ServerActivity } from '../../src/core/protocol';
+import { OPERATOR_SERVICE } from '../../src/core/base/names';
+import { type ServerActivity } from '../../src/core/model/protocol';
 import { eventually } from '../support/eventually';
 import { Writer } from '../support/writer';
 import { Deployment } from './deployment';

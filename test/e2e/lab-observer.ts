@@ -5,7 +5,7 @@
 import { connectToSwarm } from '../../src/cli/operator/swarm-access';
 import { loadCluster } from '../../src/cli/cluster';
 import { type SwarmConnection } from '../../src/cli/ports';
-import { type ClusterStatus } from '../../src/core/status';
+import { type ClusterStatus } from '../../src/core/reporting/status';
 import { Docker } from '../../src/adapters/swarm/docker';
 import { type Lab } from '../lab/lab';
 import { attempt, type Result } from '../lab/shell';

@@ -4,7 +4,7 @@ import { createServer, type Server } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { expect } from 'chai';
-import { type Notification } from '../../src/core/notifications/types';
+import { type Notification } from '../../src/core/reporting/notifications/types';
 import { eventually } from '../support/eventually';
 import { Deployment } from './deployment';
 import { formatClusterFile } from './edited-cluster';

@@ -1,6 +1,6 @@
 /** A user edits synchronous_standby_names while no operator runs, and the primary then fails. */
 import { expect } from 'chai';
-import { OPERATOR_SERVICE } from '../../src/core/names';
+import { OPERATOR_SERVICE } from '../../src/core/base/names';
 import { eventually } from '../support/eventually';
 import { Deployment } from './deployment';
 import { formatClusterFile, REQUIRED } from './edited-cluster';

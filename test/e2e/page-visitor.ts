@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect } from 'chai';
-import { type DashboardData, type DashboardUpdate } from '../../src/core/overview';
+import { type DashboardData, type DashboardUpdate } from '../../src/core/reporting/overview';
 
 /** The browser module that applies stream updates. */
 interface PageScript {

@@ -5,7 +5,7 @@
 import { expect } from 'chai';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type ClusterState } from '../../src/core/state';
+import { type ClusterState } from '../../src/core/model/state';
 import { findPrometheus } from '../integration/support/prometheus';
 import { eventually } from '../support/eventually';
 import { Writer } from '../support/writer';

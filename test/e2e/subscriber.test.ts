@@ -3,7 +3,7 @@
  * receive every row exactly once.
  */
 import { expect } from 'chai';
-import { type ClusterStatus } from '../../src/core/status';
+import { type ClusterStatus } from '../../src/core/reporting/status';
 import { isSettled } from '../matrix/cluster';
 import { eventually } from '../support/eventually';
 import { Writer } from '../support/writer';

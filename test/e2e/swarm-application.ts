@@ -1,7 +1,7 @@
 /** An application in the Swarm that knows only the URI from `pgswarm connect --secret`. */
 import { productImage } from '../lab/images';
 import { waitFor } from '../lab/shell';
-import { applicationNetworkName } from '../../src/core/names';
+import { applicationNetworkName } from '../../src/core/base/names';
 import { type Deployment } from './deployment';
 
 const NAME = 'visits';

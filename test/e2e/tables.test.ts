@@ -3,7 +3,7 @@
  * primary and must end up with the same rows.
  */
 import { expect } from 'chai';
-import { type ClusterStatus } from '../../src/core/status';
+import { type ClusterStatus } from '../../src/core/reporting/status';
 import { waitFor } from '../lab/shell';
 import { inNode } from '../matrix/faults';
 import { Writer } from '../support/writer';

@@ -1,6 +1,6 @@
 /** Runs the commands of the tutorial from start to finish. */
 import { expect } from 'chai';
-import { type ClusterStatus } from '../../src/core/status';
+import { type ClusterStatus } from '../../src/core/reporting/status';
 import { isSettled } from '../matrix/cluster';
 import { readPage, shellLines } from '../support/doc-pages';
 import { Deployment } from './deployment';

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { Client } from 'pg';
-import { type SpecRecord } from '../../src/core/spec/spec';
+import { type SpecRecord } from '../../src/core/model/spec/spec';
 import { type Colleague } from '../integration/support/git-server';
 import { productImage } from '../lab/images';
 import { run } from '../lab/shell';

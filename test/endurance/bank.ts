@@ -1,9 +1,9 @@
 /** The cluster of the endurance test, and the checks that follow each round. */
 import { randomBytes } from 'node:crypto';
 import { dump, load } from 'js-yaml';
-import { offSiteSecretName } from '../../src/core/init/cluster-file';
-import { serviceName } from '../../src/core/names';
-import { type ClusterStatus } from '../../src/core/status';
+import { offSiteSecretName } from '../../src/core/reporting/init/cluster-file';
+import { serviceName } from '../../src/core/base/names';
+import { type ClusterStatus } from '../../src/core/reporting/status';
 import { type Deployment } from '../e2e/deployment';
 import { waitFor } from '../lab/shell';
 import { isSettled } from '../matrix/cluster';

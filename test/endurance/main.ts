@@ -5,7 +5,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Command, Option } from 'commander';
-import { type ClusterStatus } from '../../src/core/status';
+import { type ClusterStatus } from '../../src/core/reporting/status';
 import { ROOT } from '../e2e/deployment';
 import { note, step } from '../lab/progress';
 import { pause } from '../lab/shell';

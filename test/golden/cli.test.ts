@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { validateClusterFile } from '../../src/cli/documents';
 import { runCli } from '../../src/cli/main';
-import { initialSyncState } from '../../src/core/replication/sync';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { type Spec } from '../../src/core/spec/spec';
+import { initialSyncState } from '../../src/core/availability/replication/sync';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { type Spec } from '../../src/core/model/spec/spec';
 import { acts, portsOf, recordingOutput, running, world, type World } from '../support/cli-ports';
 import { withReport, withState } from '../support/world';
 

@@ -8,10 +8,10 @@ import { Client } from 'pg';
 import {
   buildRetirementStatements,
   PREVIOUS_DATABASE_PREFIX,
-} from '../../src/core/dump-file/previous';
-import { buildMarkRoleSql, MARKED_ROLES_SQL } from '../../src/core/dump-file/new-roles';
-import { quoteSqlIdentifier } from '../../src/core/postgres/declared';
-import { type ActivityFinding } from '../../src/core/protocol';
+} from '../../src/core/databases/dump-file/previous';
+import { buildMarkRoleSql, MARKED_ROLES_SQL } from '../../src/core/databases/dump-file/new-roles';
+import { quoteSqlIdentifier } from '../../src/core/databases/declared';
+import { type ActivityFinding } from '../../src/core/model/protocol';
 import { eventually } from '../support/eventually';
 import { settingsWith } from './support/assignments';
 import { findBinDirectory, runAs } from './support/instance-process';

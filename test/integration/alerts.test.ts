@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { parseDuration } from '../../src/core/spec/quantities';
+import { parseDuration } from '../../src/core/base/quantities';
 import { alertRules, MONITORING } from '../support/monitoring';
 import { findPrometheus, promtool } from './support/prometheus';
 

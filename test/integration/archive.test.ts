@@ -16,7 +16,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
-import { parseWalFileName } from '../../src/core/archive/wal-files';
+import { parseWalFileName } from '../../src/core/backups/archive/wal-files';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
 import { ArchiverProcess } from './support/archiver-process';
 import { freePort } from '../support/free-port';

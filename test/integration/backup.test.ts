@@ -27,8 +27,8 @@ import {
   type BackupInstruction,
   type BackupVerification,
   type CataloguedBackup,
-} from '../../src/core/backup/types';
-import { renderManifestChecksum } from '../../src/core/backup/manifest';
+} from '../../src/core/model/types/backup';
+import { renderManifestChecksum } from '../../src/core/backups/manifest';
 import { formatLsn, lsnToBytes } from '../../src/core/postgres/lsn';
 import { type BackupListing } from '../../src/instance/backup/catalogue';
 import { unmount } from '../support/unmount';

@@ -8,8 +8,8 @@ import {
   buildCollationRepairSql,
 } from '../../src/core/postgres/contents';
 import { spawnSync } from 'node:child_process';
-import { buildFileCheck, findMissingFile } from '../../src/core/swarm/image-requirements';
-import { slotName } from '../../src/core/names';
+import { buildFileCheck, findMissingFile } from '../../src/core/swarm/services/image-requirements';
+import { slotName } from '../../src/core/base/names';
 import { type DatabaseWarningsReport } from '../../src/core/postgres/types';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { Pair } from './support/pair';

@@ -4,8 +4,8 @@ import {
   type Assignment,
   type DeclaredObjectsReport,
   type InstanceSettings,
-} from '../../src/core/protocol';
-import { type RoleSpec } from '../../src/core/spec/spec';
+} from '../../src/core/model/protocol';
+import { type RoleSpec } from '../../src/core/model/spec/spec';
 import { eventually } from '../support/eventually';
 import { settingsWith } from './support/assignments';
 import { BareServer } from './support/bare-server';

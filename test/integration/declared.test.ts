@@ -6,7 +6,7 @@ import {
 } from '../../src/adapters/postgres/declared-objects';
 import { ensureLoginRoles, type EnsureLoginRolesResult } from '../../src/adapters/postgres/logins';
 import { verifierMatchesPassword } from '../../src/adapters/postgres/scram';
-import { type DatabaseSpec, type RoleSpec } from '../../src/core/spec/spec';
+import { type DatabaseSpec, type RoleSpec } from '../../src/core/model/spec/spec';
 import { BareServer } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';
 

@@ -7,8 +7,8 @@ import { chmodSync, existsSync, mkdtempSync, rmSync, statfsSync, statSync } from
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { type Report } from '../../src/core/protocol';
-import { type DiskSpaceLevel } from '../../src/core/storage/types';
+import { type Report } from '../../src/core/model/protocol';
+import { type DiskSpaceLevel } from '../../src/core/model/types/storage';
 import { eventually } from '../support/eventually';
 import { unmount } from '../support/unmount';
 import { FakeLeader } from './support/fake-leader';

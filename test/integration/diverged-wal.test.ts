@@ -6,7 +6,7 @@ import {
   summarizeDivergedWal,
   type DivergedWalSummary,
 } from '../../src/adapters/postgres/diverged-wal';
-import { formatSegmentName } from '../../src/core/archive/wal-files';
+import { formatSegmentName } from '../../src/core/backups/archive/wal-files';
 import { BareServer } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';
 

@@ -18,11 +18,11 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { subscriptionSlotName } from '../../src/adapters/postgres/subscriptions';
-import { type BackupVerification, type CataloguedBackup } from '../../src/core/backup/types';
+import { type BackupVerification, type CataloguedBackup } from '../../src/core/model/types/backup';
 import { BackupProcess } from './support/backup-process';
 import { BackupServer } from './support/backup-server';
 import { findBinDirectory, runAs } from './support/instance-process';
-import { errorMessage } from '../../src/core/errors';
+import { errorMessage } from '../../src/core/base/errors';
 
 /** Summarizes everything that must survive a restore as one string. */
 const CONTENTS = `set role none;

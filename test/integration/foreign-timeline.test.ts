@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { truncateFileHash } from '../../src/core/archive/stored-files';
+import { truncateFileHash } from '../../src/core/backups/archive/stored-files';
 import { settingsWith } from './support/assignments';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { LocalCluster } from './support/local-cluster';

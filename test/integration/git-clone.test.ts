@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, rmSync, truncateSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { GitRepository } from '../../src/adapters/git/repository';
-import { parseGitSettings } from '../../src/core/git/settings';
+import { parseGitSettings } from '../../src/core/swarm/installation/git-settings';
 import { failureOf } from '../support/failure';
 import { Colleague, git, makeRepository } from './support/git-server';
 

@@ -10,9 +10,9 @@ import {
 } from '../../src/adapters/postgres/import/fence';
 import { replicationObjectName } from '../../src/adapters/postgres/import/replication';
 import { SessionFactory } from '../../src/adapters/postgres/import/session';
-import { parseSourceAddress } from '../../src/core/import/source-address';
-import { type ImportReport } from '../../src/core/import/types';
-import { quoteSqlLiteral } from '../../src/core/postgres/declared';
+import { parseSourceAddress } from '../../src/core/migration/import/source-address';
+import { type ImportReport } from '../../src/core/model/types/import';
+import { quoteSqlLiteral } from '../../src/core/databases/declared';
 import { eventually } from '../support/eventually';
 import { ImportSource, SOURCE_PASSWORD } from './support/import-source';
 import { ImportingServer } from './support/importing-server';

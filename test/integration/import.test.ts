@@ -10,10 +10,10 @@ import {
 } from '../../src/adapters/postgres/import/checksums';
 import { SessionFactory } from '../../src/adapters/postgres/import/session';
 import { TABLES_SQL } from '../../src/adapters/postgres/import/sql';
-import { NO_EXCLUSIONS } from '../../src/core/import/exclusions';
-import { parseSourceAddress } from '../../src/core/import/source-address';
-import { type ImportReport } from '../../src/core/import/types';
-import { quoteSqlLiteral } from '../../src/core/postgres/declared';
+import { NO_EXCLUSIONS } from '../../src/core/migration/import/exclusions';
+import { parseSourceAddress } from '../../src/core/migration/import/source-address';
+import { type ImportReport } from '../../src/core/model/types/import';
+import { quoteSqlLiteral } from '../../src/core/databases/declared';
 import { eventually } from '../support/eventually';
 import { freePort } from '../support/free-port';
 import { ImportSource, SOURCE_PASSWORD } from './support/import-source';

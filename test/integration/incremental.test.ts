@@ -7,7 +7,7 @@ import { chmodSync, mkdtempSync, rmSync, readFileSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { type CataloguedBackup } from '../../src/core/backup/types';
+import { type CataloguedBackup } from '../../src/core/model/types/backup';
 import { eventually } from '../support/eventually';
 import { BackupProcess } from './support/backup-process';
 import { BackupServer } from './support/backup-server';

@@ -6,13 +6,16 @@ import { expect } from 'chai';
 import { createLogger } from 'winston';
 import { deriveRolePassword } from '../../src/adapters/keys';
 import { verifierMatchesPassword } from '../../src/adapters/postgres/scram';
-import { buildPasswordSettings, recordInheritedLogins } from '../../src/core/recovery/passwords';
-import { type RoleSpec } from '../../src/core/spec/spec';
-import { createInitialClusterState, type ClusterState } from '../../src/core/state';
+import {
+  buildPasswordSettings,
+  recordInheritedLogins,
+} from '../../src/core/reconcile/transitions/inherited-passwords';
+import { type RoleSpec } from '../../src/core/model/spec/spec';
+import { createInitialClusterState, type ClusterState } from '../../src/core/model/state';
 import {
   recordPasswordRotation,
   revokeAllPreviousPasswords,
-} from '../../src/core/transitions/credentials';
+} from '../../src/core/reconcile/transitions/credentials';
 import { ClusterKeys } from '../../src/instance/cluster-keys';
 import { type LocalState } from '../../src/instance/local-state';
 import {

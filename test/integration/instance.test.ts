@@ -5,8 +5,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { compareLsn } from '../../src/core/postgres/lsn';
-import { slotName } from '../../src/core/names';
-import { type InstanceSettings, type Report, type AssignedTask } from '../../src/core/protocol';
+import { slotName } from '../../src/core/base/names';
+import {
+  type InstanceSettings,
+  type Report,
+  type AssignedTask,
+} from '../../src/core/model/protocol';
 import { FakeLeader } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
 import { listOpenFiles } from './support/open-files';

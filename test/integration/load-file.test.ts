@@ -6,7 +6,7 @@ import { text } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
 import { expect } from 'chai';
 import { type ClientRunner } from '../../src/adapters/postgres/load/client';
-import { MARKED_ROLES_SQL } from '../../src/core/dump-file/new-roles';
+import { MARKED_ROLES_SQL } from '../../src/core/databases/dump-file/new-roles';
 import { zip } from '../support/zip';
 import { FileLoader } from './support/file-loader';
 import { type ImportSource } from './support/import-source';

@@ -10,8 +10,8 @@ import {
   UNQUALIFIED_RESULT,
   UNQUALIFIED_SCHEMA,
 } from './support/unqualified-names';
-import { CLOSED_DATABASES_SQL } from '../../src/core/dump-file/closing';
-import { selectPreviousDatabases } from '../../src/core/dump-file/previous';
+import { CLOSED_DATABASES_SQL } from '../../src/core/databases/dump-file/closing';
+import { selectPreviousDatabases } from '../../src/core/databases/dump-file/previous';
 
 const ORDER = "select string_agg(name, ' ' order by name) from fruit";
 const ROWS = "select count(*), md5(string_agg(n::text || note, '' order by n)) from item";

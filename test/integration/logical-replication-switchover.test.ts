@@ -5,10 +5,10 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { rolePasswordFileName, subscriptionPasswordFile } from '../../src/core/names';
-import { FAILOVER_SLOTS_MIN_VERSION } from '../../src/core/postgres/logical-slots';
-import { type LogicalReplicationSettings, type Report } from '../../src/core/protocol';
-import { type RoleSpec } from '../../src/core/spec/spec';
+import { rolePasswordFileName, subscriptionPasswordFile } from '../../src/core/base/names';
+import { FAILOVER_SLOTS_MIN_VERSION } from '../../src/core/databases/logical-slots';
+import { type LogicalReplicationSettings, type Report } from '../../src/core/model/protocol';
+import { type RoleSpec } from '../../src/core/model/spec/spec';
 import { eventually } from '../support/eventually';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { Pair } from './support/pair';

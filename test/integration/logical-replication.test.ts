@@ -25,8 +25,8 @@ import {
   type SubscriberContext,
   type EnsureSubscriptionsResult,
 } from '../../src/adapters/postgres/subscriptions';
-import { LOG_LINE_PREFIX } from '../../src/core/postgres/settings';
-import { type PublicationSpec, type SubscriptionSpec } from '../../src/core/spec/spec';
+import { LOG_LINE_PREFIX } from '../../src/core/databases/settings';
+import { type PublicationSpec, type SubscriptionSpec } from '../../src/core/model/spec/spec';
 import { SubscriptionErrorLog } from '../../src/instance/postgres/subscription-errors';
 import { eventually } from '../support/eventually';
 import fc from '../support/properties';

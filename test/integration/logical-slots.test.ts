@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { expect } from 'chai';
-import { slotName } from '../../src/core/names';
+import { slotName } from '../../src/core/base/names';
 import { type LogicalSlotReport } from '../../src/core/postgres/types';
 import { eventually } from '../support/eventually';
 import { BackupServer } from './support/backup-server';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { findOutdatedObjects } from '../../src/adapters/postgres/outdated-objects';
 import { buildCopiedColumnsSql } from '../../src/adapters/postgres/outdated-objects-sql';
-import { errorMessage } from '../../src/core/errors';
+import { errorMessage } from '../../src/core/base/errors';
 import { rejectUnsupportedObjects } from '../../src/instance/major-upgrade/databases';
 import { BareServer } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';

@@ -17,11 +17,15 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { type BackupInstruction } from '../../src/core/backup/types';
-import { type InstanceSettings, type Report, type AssignedTask } from '../../src/core/protocol';
+import { type BackupInstruction } from '../../src/core/model/types/backup';
+import {
+  type InstanceSettings,
+  type Report,
+  type AssignedTask,
+} from '../../src/core/model/protocol';
 import { compareLsn } from '../../src/core/postgres/lsn';
-import { buildBootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
-import { type RecoveryTargetDocument } from '../../src/core/restore/target';
+import { buildBootstrapRestoreConfig } from '../../src/core/backups/restore/bootstrap';
+import { type RecoveryTargetDocument } from '../../src/core/backups/restore/target';
 import { eventually } from '../support/eventually';
 import { FakeLeader } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';

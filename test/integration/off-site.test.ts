@@ -7,17 +7,21 @@ import { chmodSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync }
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { type BackupInstruction } from '../../src/core/backup/types';
-import { type InstanceSettings, type Report, type AssignedTask } from '../../src/core/protocol';
-import { type RemoteArchiveSpec } from '../../src/core/remote/types';
-import { type RestorePoint, type ScratchRestoreOutcome } from '../../src/core/restore/types';
-import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
+import { type BackupInstruction } from '../../src/core/model/types/backup';
+import {
+  type InstanceSettings,
+  type Report,
+  type AssignedTask,
+} from '../../src/core/model/protocol';
+import { type RemoteArchiveSpec } from '../../src/core/model/types/off-site';
+import { type RestorePoint, type ScratchRestoreOutcome } from '../../src/core/model/types/restore';
+import { DRILL_RECOVERY_TARGET } from '../../src/core/backups/restore/scratch-restore';
 import { BUCKET, BUCKET_KEYS, needsBucket, openBucket, type Bucket } from '../support/bucket';
 import { eventually } from '../support/eventually';
 import { FakeLeader } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
 import { isPrimary } from './support/reports';
-import { WAL_POSITION_MAX_AGE_MS } from '../../src/core/remote/positions';
+import { WAL_POSITION_MAX_AGE_MS } from '../../src/core/backups/off-site/positions';
 
 const PRIMARY: AssignedTask = {
   kind: 'primary',

@@ -9,7 +9,7 @@ import { detectPostgresMajorVersion } from '../../src/adapters/postgres/new-data
 import {
   checkParameterValues,
   type ParameterDefinitions,
-} from '../../src/core/spec/parameter-definitions';
+} from '../../src/core/databases/parameter-definitions';
 import { BareServer } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';
 

@@ -6,7 +6,7 @@ import { join, dirname } from 'node:path';
 import { expect } from 'chai';
 import { writeFileDurably, syncTree } from '../../src/adapters/postgres/durable-files';
 import { createTablespaceDirectories } from '../../src/adapters/postgres/tablespaces';
-import { type BackupVerification } from '../../src/core/backup/types';
+import { type BackupVerification } from '../../src/core/model/types/backup';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
 import {
   readSynchronizedSlots,

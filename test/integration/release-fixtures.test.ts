@@ -1,7 +1,7 @@
 /** The current instance manager opens volumes that a release wrote before its primary was killed. */
 import { expect } from 'chai';
-import { type AssignedTask } from '../../src/core/protocol';
-import { type BootstrapRestoreConfig } from '../../src/core/restore/types';
+import { type AssignedTask } from '../../src/core/model/protocol';
+import { type BootstrapRestoreConfig } from '../../src/core/model/types/restore';
 import { BACKUP_ID, PRIMARY, Site, type Server } from '../contract/stored/site';
 import { type StoreKind } from '../contract/stored/stores';
 import { versionsSince, type ReleaseVersion } from '../support/releases';

@@ -5,8 +5,8 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSy
 import { basename, dirname, join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { expect } from 'chai';
-import { buildBootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
-import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
+import { buildBootstrapRestoreConfig } from '../../src/core/backups/restore/bootstrap';
+import { DRILL_RECOVERY_TARGET } from '../../src/core/backups/restore/scratch-restore';
 import { eventually } from '../support/eventually';
 import { FakeLeader } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';

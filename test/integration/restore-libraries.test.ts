@@ -1,7 +1,7 @@
 /** A temporary copy must load the cluster's libraries, but must not run their jobs. */
 import { execFileSync } from 'node:child_process';
 import { expect } from 'chai';
-import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
+import { DRILL_RECOVERY_TARGET } from '../../src/core/backups/restore/scratch-restore';
 import { eventually } from '../support/eventually';
 import { primaryWith, settingsWith } from './support/assignments';
 import { findBinDirectory, runAs } from './support/instance-process';

@@ -1,6 +1,6 @@
 /** Regression: a restore brought back a removed role, which could log in until it was locked again. */
 import { expect } from 'chai';
-import { type RoleSpec } from '../../src/core/spec/spec';
+import { type RoleSpec } from '../../src/core/model/spec/spec';
 import { eventually } from '../support/eventually';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { CLOCK, RestoringServer } from './support/restoring-server';

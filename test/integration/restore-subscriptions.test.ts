@@ -15,11 +15,15 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { type BackupInstruction } from '../../src/core/backup/types';
-import { subscriptionPasswordFile } from '../../src/core/names';
-import { type AssignedTask, type InstanceSettings, type Report } from '../../src/core/protocol';
-import { buildBootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
-import { type SubscriptionSpec } from '../../src/core/spec/spec';
+import { type BackupInstruction } from '../../src/core/model/types/backup';
+import { subscriptionPasswordFile } from '../../src/core/base/names';
+import {
+  type AssignedTask,
+  type InstanceSettings,
+  type Report,
+} from '../../src/core/model/protocol';
+import { buildBootstrapRestoreConfig } from '../../src/core/backups/restore/bootstrap';
+import { type SubscriptionSpec } from '../../src/core/model/spec/spec';
 import { eventually } from '../support/eventually';
 import { BareServer, until } from './support/bare-server';
 import { FakeLeader } from './support/fake-leader';

@@ -2,7 +2,7 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { lsnToBytes } from '../../src/core/postgres/lsn';
-import { type RestoreJournal } from '../../src/core/restore/in-place';
+import { type RestoreJournal } from '../../src/core/backups/restore/in-place';
 import { LOST_TAIL_CAVEAT } from '../../src/instance/restore/lost-tail';
 import { expect } from 'chai';
 import { findBinDirectory, runAs } from './support/instance-process';

@@ -15,13 +15,16 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { replicationOriginLimit } from '../../src/core/postgres/limits';
-import { type ExpectedReplayEnd } from '../../src/core/restore/replay-range';
+import { type ExpectedReplayEnd } from '../../src/core/backups/restore/replay-range';
 import { expect } from 'chai';
 import { findServerProcesses } from '../../src/adapters/postgres/processes';
 import { lagBytes } from '../support/wal-distance';
-import { type RecoveryResult } from '../../src/core/restore/recovery';
-import { parseRecoveryTarget, type RecoveryTargetDocument } from '../../src/core/restore/target';
-import { type RestoreTarget } from '../../src/core/restore/types';
+import { type RecoveryResult } from '../../src/core/backups/restore/recovery';
+import {
+  parseRecoveryTarget,
+  type RecoveryTargetDocument,
+} from '../../src/core/backups/restore/target';
+import { type RestoreTarget } from '../../src/core/model/types/restore';
 import { failureOf } from '../support/failure';
 import { until } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';

@@ -6,7 +6,7 @@
 import { expect } from 'chai';
 import { compareLsn, type Lsn } from '../../src/core/postgres/lsn';
 import { lagBytes } from '../support/wal-distance';
-import { type Assignment, type Report, type AssignedTask } from '../../src/core/protocol';
+import { type Assignment, type Report, type AssignedTask } from '../../src/core/model/protocol';
 import { eventually } from '../support/eventually';
 import { type FakeLeader } from './support/fake-leader';
 import { type InstanceProcess } from './support/instance-process';

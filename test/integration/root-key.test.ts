@@ -9,7 +9,7 @@ import {
   requireSwarmManager,
 } from '../../src/adapters/swarm/docker';
 import { mountRootKey, findOperatorImage } from '../../src/adapters/swarm/root-key';
-import { ROOT_KEY_SECRET } from '../../src/core/names';
+import { ROOT_KEY_SECRET } from '../../src/core/base/names';
 import { eventually } from '../support/eventually';
 
 const IMAGE = 'pgswarm:dev';

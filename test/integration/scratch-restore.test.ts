@@ -6,14 +6,17 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { findServerProcesses } from '../../src/adapters/postgres/processes';
-import { type BackupInstruction } from '../../src/core/backup/types';
-import { type Report } from '../../src/core/protocol';
-import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
+import { type BackupInstruction } from '../../src/core/model/types/backup';
+import { type Report } from '../../src/core/model/protocol';
+import { DRILL_RECOVERY_TARGET } from '../../src/core/backups/restore/scratch-restore';
 import {
   type ScratchRestoreInstruction,
   type ScratchRestoreProgress,
-} from '../../src/core/restore/types';
-import { parseRecoveryTarget, type RecoveryTargetDocument } from '../../src/core/restore/target';
+} from '../../src/core/model/types/restore';
+import {
+  parseRecoveryTarget,
+  type RecoveryTargetDocument,
+} from '../../src/core/backups/restore/target';
 import { until } from './support/bare-server';
 import { FakeLeader } from './support/fake-leader';
 import { freePort } from '../support/free-port';

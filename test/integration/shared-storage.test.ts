@@ -6,7 +6,7 @@ import { readdir } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { type Report } from '../../src/core/protocol';
+import { type Report } from '../../src/core/model/protocol';
 import { eventually } from '../support/eventually';
 import { primaryWith, settingsWith } from './support/assignments';
 import { FakeLeader } from './support/fake-leader';

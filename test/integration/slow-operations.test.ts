@@ -9,7 +9,10 @@ import { LocalConnection } from '../../src/adapters/postgres/local-connection';
 import { detectPostgresMajorVersion } from '../../src/adapters/postgres/new-data-directory';
 import { disconnectWalConsumers } from '../../src/adapters/postgres/slots';
 import { CLONE_APPLICATION_NAME } from '../../src/adapters/postgres/sql';
-import { renderClientToolConninfo, type ServerEnvironment } from '../../src/core/postgres/settings';
+import {
+  renderClientToolConninfo,
+  type ServerEnvironment,
+} from '../../src/core/databases/settings';
 import { eventually } from '../support/eventually';
 import { BareServer, signal, until } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';

@@ -19,7 +19,7 @@ import {
   type BackupInstruction,
   type BackupVerification,
   type CataloguedBackup,
-} from '../../src/core/backup/types';
+} from '../../src/core/model/types/backup';
 import { eventually } from '../support/eventually';
 import { unmount } from '../support/unmount';
 import { until } from './support/bare-server';

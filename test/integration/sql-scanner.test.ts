@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { SqlScanner } from '../../src/core/dump-file/sql-scanner';
+import { SqlScanner } from '../../src/core/databases/dump-file/sql-scanner';
 import fc from '../support/properties';
 import { FileLoader } from './support/file-loader';
 import { findBinDirectory, runAs } from './support/instance-process';

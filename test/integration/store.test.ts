@@ -4,8 +4,8 @@ import { randomBytes } from 'node:crypto';
 import { protectRecords } from '../../src/adapters/swarm/record-guard';
 import { createSwarmStore } from '../../src/adapters/swarm/store';
 import { createDockerClient, requireSwarmManager } from '../../src/adapters/swarm/docker';
-import { CLUSTER_LABEL } from '../../src/core/names';
-import { type Store } from '../../src/core/ports';
+import { CLUSTER_LABEL } from '../../src/core/base/names';
+import { type Store } from '../../src/core/model/ports';
 import { failureOf } from '../support/failure';
 
 describe('the Swarm store', () => {

@@ -9,7 +9,10 @@ import { closeSync, openSync, readdirSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { computeRecordEndLsn } from '../../src/adapters/postgres/wal-record';
-import { segmentNameAtLsn, DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
+import {
+  segmentNameAtLsn,
+  DEFAULT_WAL_SEGMENT_BYTES,
+} from '../../src/core/backups/archive/wal-files';
 import { lsnToBytes, type Lsn } from '../../src/core/postgres/lsn';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { isPrimary, isStreaming } from './support/reports';

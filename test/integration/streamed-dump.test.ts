@@ -6,7 +6,7 @@ import { createDockerStreamDemuxer } from '../../src/adapters/frames';
 import {
   type StreamedDumpRequest,
   type StreamedDumpResult,
-} from '../../src/core/backup/streamed-dump';
+} from '../../src/core/backups/streamed-dump';
 import { streamDump, type DumpSource } from '../../src/instance/backup/streamed-dump';
 import { settingsWith } from './support/assignments';
 import { findBinDirectory, runAs } from './support/instance-process';

@@ -9,16 +9,19 @@ import {
 } from '../../src/adapters/swarm/docker';
 import { removeLocalVolume } from '../../src/adapters/swarm/local-volumes';
 import { createSwarmAdapter } from '../../src/adapters/swarm/swarm';
-import { buildDesiredSwarmObjects, type DesiredSwarmObjects } from '../../src/core/swarm/desired';
-import { diffServiceSpec } from '../../src/core/swarm/diff';
-import { CLUSTER_LABEL, CONTROL_NETWORK, dataVolumeName } from '../../src/core/names';
+import {
+  buildDesiredSwarmObjects,
+  type DesiredSwarmObjects,
+} from '../../src/core/swarm/services/desired';
+import { diffServiceSpec } from '../../src/core/swarm/services/diff';
+import { CLUSTER_LABEL, CONTROL_NETWORK, dataVolumeName } from '../../src/core/base/names';
 import {
   type ObservedService,
   type ObservedSwarm,
   type ObservedTask,
-} from '../../src/core/observation';
-import { type DesiredService } from '../../src/core/steps';
-import { type Swarm } from '../../src/core/ports';
+} from '../../src/core/model/observation';
+import { type DesiredService } from '../../src/core/model/steps';
+import { type Swarm } from '../../src/core/model/ports';
 import { spec } from '../support/swarm-objects';
 import { eventually } from '../support/eventually';
 import { failureOf } from '../support/failure';

@@ -2,7 +2,7 @@
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { type Report } from '../../src/core/protocol';
+import { type Report } from '../../src/core/model/protocol';
 import { eventually } from '../support/eventually';
 import { type FakeLeader } from './support/fake-leader';
 import { type InstanceProcess } from './support/instance-process';

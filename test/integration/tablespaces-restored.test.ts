@@ -5,15 +5,15 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { type BackupInstruction } from '../../src/core/backup/types';
-import { DATA_MOUNT_PATH } from '../../src/core/swarm/desired';
-import { buildBootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
-import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
+import { type BackupInstruction } from '../../src/core/model/types/backup';
+import { DATA_MOUNT_PATH } from '../../src/core/swarm/services/desired';
+import { buildBootstrapRestoreConfig } from '../../src/core/backups/restore/bootstrap';
+import { DRILL_RECOVERY_TARGET } from '../../src/core/backups/restore/scratch-restore';
 import {
   type InPlaceRestoreRequest,
   type RestoreTarget,
   type ScratchRestoreInstruction,
-} from '../../src/core/restore/types';
+} from '../../src/core/model/types/restore';
 import { findBinDirectory } from './support/instance-process';
 import { isPrimary } from './support/reports';
 import { LocalCluster } from './support/local-cluster';

@@ -7,16 +7,16 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { DATA_MOUNT_PATH } from '../../src/core/swarm/desired';
+import { DATA_MOUNT_PATH } from '../../src/core/swarm/services/desired';
 import { stripTablespaceLocations } from '../../src/adapters/postgres/tablespace-records';
-import { type BackupInstruction } from '../../src/core/backup/types';
-import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
+import { type BackupInstruction } from '../../src/core/model/types/backup';
+import { DRILL_RECOVERY_TARGET } from '../../src/core/backups/restore/scratch-restore';
 import {
   type InPlaceRestoreRequest,
   type RestoreTarget,
   type ScratchRestoreInstruction,
   type ScratchRestoreProgress,
-} from '../../src/core/restore/types';
+} from '../../src/core/model/types/restore';
 import { findBinDirectory } from './support/instance-process';
 import { isPrimary, isStreaming } from './support/reports';
 import { eventually, LocalCluster } from './support/local-cluster';

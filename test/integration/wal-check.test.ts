@@ -9,7 +9,7 @@ import {
   parseWalFileName,
   segmentNumberAtLsn,
   segmentStartLsn,
-} from '../../src/core/archive/wal-files';
+} from '../../src/core/backups/archive/wal-files';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
 import { withFlippedByte } from '../support/wal-segments';
 import { BareServer, signal, until } from './support/bare-server';

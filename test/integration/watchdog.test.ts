@@ -3,7 +3,10 @@ import { existsSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'n
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
-import { MIN_CLOCK_DRIFT_ALLOWANCE_MS, SIGKILL_MARGIN_MS } from '../../src/core/failover/lease';
+import {
+  MIN_CLOCK_DRIFT_ALLOWANCE_MS,
+  SIGKILL_MARGIN_MS,
+} from '../../src/core/availability/failover/lease';
 import { lagBytes } from '../support/wal-distance';
 import { WATCHDOG_DELAY_MS } from '../../src/instance/lease/lease-keeper';
 import { failureOf } from '../support/failure';

@@ -1,7 +1,7 @@
 /** Builds the lab node image and the product image. */
 import { join } from 'node:path';
-import { getDockerBuildArguments } from '../../src/core/building/build-config';
-import { DEFAULT_POSTGRES_VERSION } from '../../src/core/swarm/image-name';
+import { getDockerBuildArguments } from '../../src/core/swarm/images/build-config';
+import { DEFAULT_POSTGRES_VERSION } from '../../src/core/swarm/services/image-name';
 import { ensureBaseImage } from './base-image';
 import { docker, tryDocker, type Docker } from './docker';
 import { step } from './progress';

@@ -1,5 +1,5 @@
 /** Checks tables and indexes for corruption with pg_amcheck. */
-import { errorMessage } from '../../src/core/errors';
+import { errorMessage } from '../../src/core/base/errors';
 import { type Random } from '../sim/kernel/random';
 import { Difference, type Life } from './life';
 

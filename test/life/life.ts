@@ -3,7 +3,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { type ClusterStatus } from '../../src/core/status';
+import { type ClusterStatus } from '../../src/core/reporting/status';
 import { type Layout } from './layout';
 import { type Situation } from './situations';
 import { BUCKET } from './place/bucket';

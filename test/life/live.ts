@@ -1,7 +1,7 @@
 /** Executes the steps of one run and returns its outcome. */
 import { appendFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { errorMessage } from '../../src/core/errors';
+import { errorMessage } from '../../src/core/base/errors';
 import { Random } from '../sim/kernel/random';
 import { checkStructure } from './amcheck';
 import { checkCopies, finalCopies } from './checks/copies';

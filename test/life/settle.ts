@@ -1,7 +1,7 @@
 /** Waits until the cluster reports that it is healthy, then compares its data with the model. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { isClusterRunningAsDeclared, type ClusterStatus } from '../../src/core/status';
-import { errorMessage } from '../../src/core/errors';
+import { isClusterRunningAsDeclared, type ClusterStatus } from '../../src/core/reporting/status';
+import { errorMessage } from '../../src/core/base/errors';
 import { Difference, TIMEOUT_MS, type Life } from './life';
 import { differences, type Contents } from './model/contents';
 import { fed, withPrepared, type Model } from './model/model';

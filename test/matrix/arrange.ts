@@ -1,7 +1,7 @@
 /** Moves the leaders and the primary to the nodes that a cell requires, gracefully if possible. */
-import { type ClusterState } from '../../src/core/state';
-import { stateRecordName } from '../../src/core/names';
-import { SWARM_LEADERSHIP_TRANSFER_LABEL } from '../../src/core/failover/swarm-lead';
+import { type ClusterState } from '../../src/core/model/state';
+import { stateRecordName } from '../../src/core/base/names';
+import { SWARM_LEADERSHIP_TRANSFER_LABEL } from '../../src/core/availability/failover/swarm-lead';
 import { waitFor } from '../lab/shell';
 import { type Cell, type Leaders } from './cells';
 import { CLUSTER, type MatrixCluster, type Place } from './cluster';

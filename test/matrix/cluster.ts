@@ -1,6 +1,6 @@
 /** The cluster under test in the fault matrix. */
-import { archiveVolumeName, dataVolumeName } from '../../src/core/names';
-import { type ClusterStatus } from '../../src/core/status';
+import { archiveVolumeName, dataVolumeName } from '../../src/core/base/names';
+import { type ClusterStatus } from '../../src/core/reporting/status';
 import { Option } from 'commander';
 import { type Client } from 'pg';
 import { pause } from '../lab/shell';

@@ -1,5 +1,5 @@
 /** Faults that occur during another operation or on top of another failure. */
-import { serviceName } from '../../src/core/names';
+import { serviceName } from '../../src/core/base/names';
 import { waitFor } from '../lab/shell';
 import { CLUSTER } from './cluster';
 import {

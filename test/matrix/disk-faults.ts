@@ -1,5 +1,5 @@
 /** Hung disks, I/O errors and power loss. These faults require a cluster on loop disks. */
-import { archiveVolumeName, dataVolumeName } from '../../src/core/names';
+import { archiveVolumeName, dataVolumeName } from '../../src/core/base/names';
 import { CLUSTER } from './cluster';
 import { targetOf } from './compound-faults';
 import { cutFromOperatorsAndStandbys, inNode, type Fault } from './faults';

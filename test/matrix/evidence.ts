@@ -1,7 +1,7 @@
 /** Collects all logs around a fault in chronological order, for diagnosing a failed repetition. */
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { OPERATOR_SERVICE, serviceName, stateRecordName } from '../../src/core/names';
+import { OPERATOR_SERVICE, serviceName, stateRecordName } from '../../src/core/base/names';
 import { type Lab } from '../lab/lab';
 import { CLUSTER, type MatrixCluster } from './cluster';
 

@@ -1,5 +1,5 @@
 /** Injects one fault, repairs it, waits for recovery and records the time of each stage. */
-import { errorMessage } from '../../src/core/errors';
+import { errorMessage } from '../../src/core/base/errors';
 import { pause } from '../lab/shell';
 import { type WritingClient } from '../support/client';
 import { type Cell } from './cells';

@@ -4,7 +4,7 @@
  */
 import { type Lab, type OverlayCut } from '../lab/lab';
 import { waitFor } from '../lab/shell';
-import { OPERATOR_PORT, OPERATOR_SERVICE, POSTGRES_PORT } from '../../src/core/names';
+import { OPERATOR_PORT, OPERATOR_SERVICE, POSTGRES_PORT } from '../../src/core/base/names';
 import { smallArchive, smallVolume, SUBNET } from './cluster';
 import { type Actor, type Scene } from './scene';
 

@@ -1,9 +1,9 @@
 /**
  * Runs one repetition of a cell: arranges the cluster, injects the fault and evaluates the result.
  */
-import { type ClusterState } from '../../src/core/state';
-import { errorMessage } from '../../src/core/errors';
-import { serviceName, stateRecordName } from '../../src/core/names';
+import { type ClusterState } from '../../src/core/model/state';
+import { errorMessage } from '../../src/core/base/errors';
+import { serviceName, stateRecordName } from '../../src/core/base/names';
 import { productImage } from '../lab/images';
 import { pause } from '../lab/shell';
 import { WritingClient, type ClientProgramOptions } from '../support/client';

@@ -1,6 +1,6 @@
 /** Runs the cells sequentially, each on a cluster with the required configuration. */
 import { eventually } from '../support/eventually';
-import { errorMessage } from '../../src/core/errors';
+import { errorMessage } from '../../src/core/base/errors';
 import { note } from '../lab/progress';
 import { type Deployment } from '../e2e/deployment';
 import { shapeFor, type Cell } from './cells';

@@ -1,6 +1,6 @@
 /** Looks up containers, processes and leaders in advance, so that injecting a fault is fast. */
-import { type ClusterStatus } from '../../src/core/status';
-import { serviceName } from '../../src/core/names';
+import { type ClusterStatus } from '../../src/core/reporting/status';
+import { serviceName } from '../../src/core/base/names';
 import { type Lab } from '../lab/lab';
 import { waitFor } from '../lab/shell';
 import { CLUSTER, type MatrixCluster, type Place } from './cluster';

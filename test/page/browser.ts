@@ -7,7 +7,7 @@ import { createLogger } from 'winston';
 import { jsonResponse, errorResponse } from '../../src/adapters/control/json-http';
 import { type ApiRequest } from '../../src/adapters/control/routes';
 import { createWebUiServer } from '../../src/adapters/page/server';
-import { type DashboardData } from '../../src/core/overview';
+import { type DashboardData } from '../../src/core/reporting/overview';
 
 export const TOKEN = '5e0cfe0b5b1f4d6a9c3e7a8f00c0ffee';
 

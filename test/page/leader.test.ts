@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { createLogger } from 'winston';
 import { createLeaderDispatcher } from '../../src/adapters/control/local-server';
 import { type ApiRequestHandler } from '../../src/adapters/page/request-coalescing';
-import { type DashboardData } from '../../src/core/overview';
+import { type DashboardData } from '../../src/core/reporting/overview';
 import {
   startInProcessOperator,
   type InProcessOperator,

@@ -7,12 +7,12 @@ import {
   buildClusterSummary,
   type ClusterDetail,
   type DashboardData,
-} from '../../src/core/overview';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { createFieldError, formatFindings } from '../../src/core/spec/findings';
-import { buildClusterStatus } from '../../src/core/status';
-import { type Reason } from '../../src/core/reasons';
+} from '../../src/core/reporting/overview';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { createFieldError, formatFindings } from '../../src/core/model/spec/findings';
+import { buildClusterStatus } from '../../src/core/reporting/status';
+import { type Reason } from '../../src/core/base/reasons';
 import { empty, running, settle, withSpec } from '../support/world';
 import {
   findChromium,

@@ -1,17 +1,21 @@
 /** Sample data for an established cluster, with content for every section of the page. */
-import { type ArchiveStatus } from '../../src/core/archive/status';
+import { type ArchiveStatus } from '../../src/core/backups/archive/status';
 import {
   buildConditionSummaries,
   buildClusterSummary,
   type ClusterDetail,
   type DashboardData,
-} from '../../src/core/overview';
-import { type ClusterEvent } from '../../src/core/state';
-import { type BackupStatus, type Condition, type ServerStatus } from '../../src/core/status';
+} from '../../src/core/reporting/overview';
+import { type ClusterEvent } from '../../src/core/model/state';
+import {
+  type BackupStatus,
+  type Condition,
+  type ServerStatus,
+} from '../../src/core/reporting/status';
 import { healthy } from '../support/healthy';
-import { decide } from '../../src/core/decide';
-import { buildClusterView } from '../../src/core/build-view';
-import { buildClusterStatus } from '../../src/core/status';
+import { decide } from '../../src/core/reconcile/decide';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { buildClusterStatus } from '../../src/core/reporting/status';
 
 const GB = 1024 ** 3;
 const MINUTE = 60_000;

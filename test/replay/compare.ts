@@ -1,5 +1,5 @@
 /** Compares a replayed decision with one recorded by a release whose messages may be worded differently. */
-import { type ReplayedDecision } from '../../src/core/memory/recording';
+import { type ReplayedDecision } from '../../src/core/reconcile/leader-memory/recording';
 
 /** Extracts the words that contain a digit: LSNs, counts, durations and names such as `pg1`. */
 const extractValues = (message: string): string =>

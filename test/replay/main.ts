@@ -2,7 +2,10 @@
  * `npm run replay -- FILE` replays an operator's recorded decisions and prints those that this
  * version makes differently. FILE is a support report or its `recordings.jsonl`.
  */
-import { replayDecisions, type ReplayedDecision } from '../../src/core/memory/recording';
+import {
+  replayDecisions,
+  type ReplayedDecision,
+} from '../../src/core/reconcile/leader-memory/recording';
 import { isEquivalent } from './compare';
 import { readRecordings } from './read';
 

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
-import { type DecisionRecording } from '../../src/core/memory/recording';
+import { type DecisionRecording } from '../../src/core/reconcile/leader-memory/recording';
 
 const FILE = 'recordings.jsonl';
 /** Recordings exceed the default output buffer of a child process. */

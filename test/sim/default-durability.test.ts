@@ -1,10 +1,10 @@
 /** Directed scenarios for clusters whose file omits `replication.synchronous`. */
 import { expect } from 'chai';
-import { buildClusterView } from '../../src/core/build-view';
-import { evaluateConditions } from '../../src/core/conditions/verdicts';
-import { collectWarnings } from '../../src/core/conditions/warnings';
-import * as syncModule from '../../src/core/replication/sync';
-import { type Spec } from '../../src/core/spec/spec';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { evaluateConditions } from '../../src/core/reporting/conditions/verdicts';
+import { collectWarnings } from '../../src/core/reporting/conditions/warnings';
+import * as syncModule from '../../src/core/availability/replication/sync';
+import { type Spec } from '../../src/core/model/spec/spec';
 import { replaced } from './mutants';
 import { play, writersAfter } from './script';
 import { type WorldEvent } from './world/journal';

@@ -1,11 +1,11 @@
 /** Directed scenarios with faulty data disks, and mutants that each scenario must detect. */
 import { expect } from 'chai';
 import sinon from 'sinon';
-import * as diskFailure from '../../src/core/failover/disk-failure';
-import * as promotion from '../../src/core/rules/promotion';
-import * as diskHealth from '../../src/core/servers/disk-health';
-import * as slowStandbys from '../../src/core/replication/slow-standbys';
-import { type Spec } from '../../src/core/spec/spec';
+import * as diskFailure from '../../src/core/availability/failover/disk-failure';
+import * as promotion from '../../src/core/reconcile/rules/promotion';
+import * as diskHealth from '../../src/core/swarm/servers/disk-health';
+import * as slowStandbys from '../../src/core/availability/replication/slow-standbys';
+import { type Spec } from '../../src/core/model/spec/spec';
 import { runSeed, type RunOptions } from './run';
 import { type SimDisk } from './world/disk';
 import { type World } from './world/world';

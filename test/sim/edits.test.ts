@@ -1,11 +1,11 @@
 /** Runs random pairs of cluster files, and verifies that the checks detect known faults. */
 import { expect } from 'chai';
-import * as membersModule from '../../src/core/membership/members';
-import * as removalModule from '../../src/core/membership/removal';
-import * as configurationModule from '../../src/core/rules/configuration';
-import * as unreplicatedModule from '../../src/core/restarts/unreplicated';
-import { type ClusterView, type ServerView } from '../../src/core/situation';
-import { type Spec } from '../../src/core/spec/spec';
+import * as membersModule from '../../src/core/availability/membership/members';
+import * as removalModule from '../../src/core/availability/membership/removal';
+import * as configurationModule from '../../src/core/reconcile/rules/configuration';
+import * as unreplicatedModule from '../../src/core/availability/restarts/unreplicated';
+import { type ClusterView, type ServerView } from '../../src/core/model/situation';
+import { type Spec } from '../../src/core/model/spec/spec';
 import { runEditSeed } from './edits/run';
 import { replaced } from './mutants';
 

@@ -3,10 +3,10 @@
  * If it has a mutant, the same scenario must then violate the mutant's invariant.
  */
 import { expect } from 'chai';
-import * as storedPosition from '../../src/core/failover/primary-position';
-import * as observedPosition from '../../src/core/memory/primary-position';
-import * as subscribers from '../../src/core/replication/subscribers';
-import { type Spec } from '../../src/core/spec/spec';
+import * as storedPosition from '../../src/core/availability/failover/primary-position';
+import * as observedPosition from '../../src/core/reconcile/leader-memory/primary-position';
+import * as subscribers from '../../src/core/availability/replication/subscribers';
+import { type Spec } from '../../src/core/model/spec/spec';
 import { spec } from '../support/world';
 import { missing } from './checkers/recovery';
 import { type Channel } from './kernel/network';

@@ -2,9 +2,9 @@
  * The faults that the simulation injects. Starting a fault returns a function that heals it. That
  * function does nothing if recovery is automatic, as when Swarm restarts a killed process.
  */
-import { MAX_LEASE_TTL_MS, requiredLeaseTtlMs } from '../../src/core/failover/lease';
-import { type ObservedTask } from '../../src/core/observation';
-import { type DelayedStandbySpec, type SyncReplicationSpec } from '../../src/core/spec/spec';
+import { MAX_LEASE_TTL_MS, requiredLeaseTtlMs } from '../../src/core/availability/failover/lease';
+import { type ObservedTask } from '../../src/core/model/observation';
+import { type DelayedStandbySpec, type SyncReplicationSpec } from '../../src/core/model/spec/spec';
 import { beBusy } from './busy';
 import { FULL_SIZE_TRAFFIC, OVERLAY_TRAFFIC, type Channel } from './kernel/network';
 import { type Random } from './kernel/random';

@@ -1,7 +1,10 @@
 /** L6: an operation that one transient fault interrupts finishes without a user's help. */
-import { specRecordName } from '../../src/core/names';
-import { type Rollout } from '../../src/core/state';
-import { recordRecloneRequest, recordRestartRequest } from '../../src/core/transitions/maintenance';
+import { specRecordName } from '../../src/core/base/names';
+import { type Rollout } from '../../src/core/model/state';
+import {
+  recordRecloneRequest,
+  recordRestartRequest,
+} from '../../src/core/reconcile/transitions/maintenance';
 import { missing } from './checkers/recovery';
 import { FAULTS, SYNCHRONOUS } from './faults';
 import { Random } from './kernel/random';

@@ -1,5 +1,5 @@
 /** Draws clusters with four or five servers. Lower seeds keep their meaning, because tests name them. */
-import { type SyncReplicationSpec } from '../../src/core/spec/spec';
+import { type SyncReplicationSpec } from '../../src/core/model/spec/spec';
 import { SYNCHRONOUS } from './faults';
 import { Random } from './kernel/random';
 

@@ -2,37 +2,37 @@
  * Deliberately incorrect variants of the protocol. Each mutant breaks one rule by replacing a
  * function or method, and an invariant checker must detect it.
  */
-import { type TimelineHistory } from '../../src/core/replication/timelines';
-import * as failureModule from '../../src/core/failover/primary-failure';
-import * as assignmentModule from '../../src/core/assignment';
+import { type TimelineHistory } from '../../src/core/postgres/timelines';
+import * as failureModule from '../../src/core/availability/failover/primary-failure';
+import * as assignmentModule from '../../src/core/reconcile/assignment';
 import { PeerClient } from '../../src/adapters/control/peer-client';
-import { LEADERSHIP_TIMING } from '../../src/core/failover/leadership';
-import * as contractModule from '../../src/core/failover/contract';
-import * as forcedPromotionModule from '../../src/core/failover/forced-promotion';
-import * as lossProofModule from '../../src/core/failover/loss-proof';
-import * as ruleOutModule from '../../src/core/failover/fencing-quorum';
-import * as promiseModule from '../../src/core/failover/lease-extension';
-import * as viewModule from '../../src/core/build-view';
-import * as sharedStorageModule from '../../src/core/shared-storage/shared-storage';
-import * as confirmedModule from '../../src/core/replication/confirmed';
-import * as syncModule from '../../src/core/replication/sync';
-import * as transitionsModule from '../../src/core/transitions/roles';
-import { type Rule } from '../../src/core/rules/rule';
-import { RULES } from '../../src/core/decide';
+import { LEADERSHIP_TIMING } from '../../src/core/availability/failover/leadership';
+import * as contractModule from '../../src/core/availability/failover/contract';
+import * as forcedPromotionModule from '../../src/core/availability/failover/forced-promotion';
+import * as lossProofModule from '../../src/core/availability/failover/loss-proof';
+import * as ruleOutModule from '../../src/core/availability/failover/fencing-quorum';
+import * as promiseModule from '../../src/core/availability/failover/lease-extension';
+import * as viewModule from '../../src/core/reconcile/build-view';
+import * as sharedStorageModule from '../../src/core/swarm/storage/shared-storage';
+import * as confirmedModule from '../../src/core/availability/replication/confirmed';
+import * as syncModule from '../../src/core/availability/replication/sync';
+import * as transitionsModule from '../../src/core/reconcile/transitions/roles';
+import { type Rule } from '../../src/core/reconcile/rules/rule';
+import { RULES } from '../../src/core/reconcile/decide';
 import {
   type Assignment,
   type LeaseContract,
   type StandbyReport,
   type AssignedTask,
-} from '../../src/core/protocol';
-import { type SyncReplicationSpec } from '../../src/core/spec/spec';
-import { type ServerView, type ClusterView } from '../../src/core/situation';
+} from '../../src/core/model/protocol';
+import { type SyncReplicationSpec } from '../../src/core/model/spec/spec';
+import { type ServerView, type ClusterView } from '../../src/core/model/situation';
 import { LeaderElection } from '../../src/operator/leadership';
 import { LeaseKeeper } from '../../src/instance/lease/lease-keeper';
 import { MachineClock } from './kernel/process';
 import { SimWatchdog } from './world/watchdog';
 import * as walModule from './world/wal';
-import * as candidateWalModule from '../../src/core/failover/candidate-wal';
+import * as candidateWalModule from '../../src/core/availability/failover/candidate-wal';
 import { replicationOf } from './world/world';
 import { FAULTS } from './faults';
 import { type Branch, type Position } from './world/wal';

@@ -3,10 +3,10 @@
  * n2. All invariants are checked throughout, and the cluster must converge afterward.
  */
 import { expect } from 'chai';
-import { EMPTY_LEDGER, queueChanges } from '../../src/core/notifications/ledger';
-import { runbookOf } from '../../src/core/notifications/types';
-import { listOverlayWarnings } from '../../src/core/overlay/faults';
-import * as resignationModule from '../../src/core/overlay/resignation';
+import { EMPTY_LEDGER, queueChanges } from '../../src/core/reporting/notifications/ledger';
+import { runbookOf } from '../../src/core/reporting/notifications/types';
+import { listOverlayWarnings } from '../../src/core/reporting/doctor/overlay-faults';
+import * as resignationModule from '../../src/core/availability/overlay/resignation';
 import { FULL_SIZE_TRAFFIC, OVERLAY_TRAFFIC, type Cut } from './kernel/network';
 import { FIVE_NODES } from './large';
 import { PROGRESS_MS } from './lasting/progress';

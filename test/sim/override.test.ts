@@ -3,7 +3,7 @@ import sinon from 'sinon';
 import { LocalState } from '../../src/instance/local-state';
 import { planSyncStandbyUpdate } from '../../src/instance/next-action/maintenance-actions';
 import * as overrideModule from '../../src/instance/next-action/sync-override';
-import { LedgerKeeper } from '../../src/instance/rollback/ledger-keeper';
+import { LedgerKeeper } from '../../src/instance/outdated-state/ledger-keeper';
 import { FAMILIES } from './families';
 import { Random } from './kernel/random';
 import {

@@ -1,5 +1,5 @@
 /** An administrator weakens synchronous replication with SQL, and the primary's node fails later. */
-import { type ClusterState } from '../../src/core/state';
+import { type ClusterState } from '../../src/core/model/state';
 import { type Channel } from './kernel/network';
 import { type Random } from './kernel/random';
 import { type World } from './world/world';

@@ -1,8 +1,8 @@
 /** Wraps production functions without changing their results. */
-import * as decideModule from '../../src/core/decide';
-import * as diffModule from '../../src/core/swarm/diff';
-import { type Decision } from '../../src/core/decide';
-import { type ClusterSnapshot } from '../../src/core/situation';
+import * as decideModule from '../../src/core/reconcile/decide';
+import * as diffModule from '../../src/core/swarm/services/diff';
+import { type Decision } from '../../src/core/reconcile/decide';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
 import { currentProcess } from './kernel/virtual-time';
 
 type Observer = (node: string, situation: ClusterSnapshot, decision: Decision) => void;

@@ -1,6 +1,6 @@
 /** Records entire leadership periods. The production recorder keeps only the most recent part. */
 import sinon from 'sinon';
-import { type DecisionRecording } from '../../src/core/memory/recording';
+import { type DecisionRecording } from '../../src/core/reconcile/leader-memory/recording';
 import { DecisionRecorder } from '../../src/operator/cluster/recorder';
 
 interface Reel {

@@ -2,14 +2,14 @@
  * L5: an operation whose standby has failed does not block later work that does not need that standby.
  * pg1 is the primary, pg2 fails, and pg3 remains.
  */
-import { specRecordName } from '../../src/core/names';
+import { specRecordName } from '../../src/core/base/names';
 import {
   markServerFenced,
   markServerUnfenced,
   recordRecloneRequest,
   recordRestartRequest,
   setPromotionRequest,
-} from '../../src/core/transitions/maintenance';
+} from '../../src/core/reconcile/transitions/maintenance';
 import { Random } from './kernel/random';
 import { runSeed, type Outcome, type RunOptions } from './run';
 import { writersAfter } from './script';

@@ -1,10 +1,10 @@
 /** Runs the rollback scenarios. PGSWARM_SIM_ROLLBACK_SEEDS sets the number of seeds for each. */
 import { expect } from 'chai';
-import * as evidenceModule from '../../src/core/rollback/evidence';
-import * as ledgerModule from '../../src/core/rollback/ledger';
-import * as lineageModule from '../../src/core/rollback/lineage';
-import * as resolutionModule from '../../src/core/rollback/resolution';
-import { LedgerKeeper } from '../../src/instance/rollback/ledger-keeper';
+import * as evidenceModule from '../../src/core/availability/outdated-state/evidence';
+import * as ledgerModule from '../../src/core/availability/outdated-state/ledger';
+import * as lineageModule from '../../src/core/availability/outdated-state/lineage';
+import * as resolutionModule from '../../src/core/reconcile/transitions/resolution';
+import { LedgerKeeper } from '../../src/instance/outdated-state/ledger-keeper';
 import { LeaderElection } from '../../src/operator/leadership';
 import { replaced } from './mutants';
 import { runRollback, SCENARIOS, type Scenario } from './rollback';

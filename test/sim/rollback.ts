@@ -3,11 +3,14 @@
  * so these runs check their own: R2 (no data is overwritten), R3 (writes stop and the newest data is
  * named), R4 (requests are not repeated) and L3 (the cluster heals).
  */
-import { findServerWithNewestData } from '../../src/core/rollback/evidence';
-import { findRollbackResolutionBlocker, resolveRollback } from '../../src/core/rollback/resolution';
-import { type ClusterView } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { recordRecloneRequest } from '../../src/core/transitions/maintenance';
+import { findServerWithNewestData } from '../../src/core/availability/outdated-state/evidence';
+import {
+  findRollbackResolutionBlocker,
+  resolveRollback,
+} from '../../src/core/reconcile/transitions/resolution';
+import { type ClusterView } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { recordRecloneRequest } from '../../src/core/reconcile/transitions/maintenance';
 import { missing } from './checkers/recovery';
 import { DataOutranksRecord } from './checkers/rollbacks';
 import { Random } from './kernel/random';

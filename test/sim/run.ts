@@ -2,7 +2,7 @@
  * Runs one seed: creates a cluster, injects faults, heals them and waits for the cluster to
  * converge.
  */
-import { type ServerSpec, type Spec } from '../../src/core/spec/spec';
+import { type ServerSpec, type Spec } from '../../src/core/model/spec/spec';
 import { Random } from './kernel/random';
 import { installVirtualTime } from './kernel/virtual-time';
 import { type Checker } from './checkers/checker';

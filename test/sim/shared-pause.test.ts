@@ -1,8 +1,8 @@
 /** A directed scenario: the primary's virtual machine is paused for longer than its lease. */
 import { expect } from 'chai';
-import { getDataLossStatus } from '../../src/core/failover/data-loss';
-import * as lossProofModule from '../../src/core/failover/loss-proof';
-import * as outdatedCopyModule from '../../src/core/shared-storage/outdated-copy';
+import { getDataLossStatus } from '../../src/core/availability/failover/data-loss';
+import * as lossProofModule from '../../src/core/availability/failover/loss-proof';
+import * as outdatedCopyModule from '../../src/core/swarm/storage/outdated-copy';
 import { spec } from '../support/world';
 import { ReportedLoss } from './checkers/reported-loss';
 import { SavedWal } from './checkers/saved-wal';

@@ -1,7 +1,10 @@
 /** Checks that the simulation is deterministic, and that brief faults cost no cluster its primary. */
 import { expect } from 'chai';
 import sinon from 'sinon';
-import { matchesRecordedDecision, replayDecisions } from '../../src/core/memory/recording';
+import {
+  matchesRecordedDecision,
+  replayDecisions,
+} from '../../src/core/reconcile/leader-memory/recording';
 import { Network } from './kernel/network';
 import { recordAll } from './replays';
 import { runSeed, type RunOptions } from './run';

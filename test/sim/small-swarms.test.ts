@@ -3,15 +3,15 @@
  * n2. All invariants are checked throughout, and the cluster must converge afterward.
  */
 import { expect } from 'chai';
-import * as contractModule from '../../src/core/failover/contract';
-import { SWARM_LEADERSHIP_TRANSFER_LABEL } from '../../src/core/failover/swarm-lead';
-import * as layoutModule from '../../src/core/failover/two-managers';
-import { type ClusterState } from '../../src/core/state';
+import * as contractModule from '../../src/core/availability/failover/contract';
+import { SWARM_LEADERSHIP_TRANSFER_LABEL } from '../../src/core/availability/failover/swarm-lead';
+import * as layoutModule from '../../src/core/availability/failover/two-managers';
+import { type ClusterState } from '../../src/core/model/state';
 import {
   currentLayout,
   findCriticalNodes,
   plannedLayout,
-} from '../../src/core/what-if/quorum-loss';
+} from '../../src/core/reporting/what-if/quorum-loss';
 import { type Channel } from './kernel/network';
 import { replaced } from './mutants';
 import { type RunOptions } from './run';

@@ -4,9 +4,9 @@ import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join, resolve } from 'node:path';
-import { loadS3Client } from '../../src/adapters/remote/client-loader';
-import { DEFAULT_S3_TIMING_OPTIONS, S3Store } from '../../src/adapters/remote/s3-store';
-import { parseOffSiteSecret } from '../../src/core/remote/secret';
+import { loadS3Client } from '../../src/adapters/stores/client-loader';
+import { DEFAULT_S3_TIMING_OPTIONS, S3Store } from '../../src/adapters/stores/s3-store';
+import { parseOffSiteSecret } from '../../src/core/backups/off-site/secret';
 import { eventually } from './eventually';
 import { freePort } from './free-port';
 

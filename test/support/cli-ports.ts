@@ -3,13 +3,13 @@ import { Readable } from 'node:stream';
 import { collectSwarmDiagnostics, type DockerReader } from '../../src/adapters/swarm/diagnostics';
 import { type ImageClient } from '../../src/adapters/swarm/images';
 import { version } from '../../src/adapters/version';
-import { OperatingError } from '../../src/core/errors';
-import { type HistoryEntry } from '../../src/core/history';
-import { specRecordName, stateRecordName } from '../../src/core/names';
-import { type ObservedNode, type ObservedSwarm } from '../../src/core/observation';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { type Spec } from '../../src/core/spec/spec';
-import { type ClusterState } from '../../src/core/state';
+import { OperatingError } from '../../src/core/base/errors';
+import { type HistoryEntry } from '../../src/core/reconcile/history';
+import { specRecordName, stateRecordName } from '../../src/core/base/names';
+import { type ObservedNode, type ObservedSwarm } from '../../src/core/model/observation';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { type Spec } from '../../src/core/model/spec/spec';
+import { type ClusterState } from '../../src/core/model/state';
 import { plainTextStyler, type CliOutput } from '../../src/cli/text/output';
 import {
   type CliPorts,
@@ -20,7 +20,7 @@ import {
 import { MemoryStore } from './memory-store';
 import { node } from './swarm-objects';
 import { empty, settle, withSwarm } from './world';
-import { type Workloads } from '../../src/core/swarm/other-services';
+import { type Workloads } from '../../src/core/reporting/doctor/other-services';
 
 /** The CLI's clock is two minutes later than the model's clock. */
 const NOW = new Date('2026-01-01T00:12:00.000Z');

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { type DockerReader } from '../../src/adapters/swarm/diagnostics';
-import { type ServiceSpec } from '../../src/core/installation/service-spec';
+import { type ServiceSpec } from '../../src/core/swarm/installation/service-spec';
 
 export interface Request {
   readonly call: string;

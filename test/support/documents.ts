@@ -1,6 +1,6 @@
 /** Builders for cluster files, so that each test specifies only the relevant fields. */
-import { listFormerDefaults, withFormerDefaults } from '../../src/core/spec/former-defaults';
-import { type PostgresCluster, type Server } from '../../src/core/spec/generated';
+import { listFormerDefaults, withFormerDefaults } from '../../src/core/model/spec/former-defaults';
+import { type PostgresCluster, type Server } from '../../src/core/model/spec/generated';
 
 type SpecPart = PostgresCluster['spec'];
 

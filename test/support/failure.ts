@@ -1,4 +1,4 @@
-import { errorMessage, OperatingError } from '../../src/core/errors';
+import { errorMessage, OperatingError } from '../../src/core/base/errors';
 
 /** Returns the OperatingError that the promise rejects with. Any other outcome fails the test. */
 export async function failureOf(effect: Promise<unknown>): Promise<OperatingError> {

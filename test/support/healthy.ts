@@ -1,8 +1,8 @@
 /** A cluster whose servers report recent, positive evidence for every condition. */
-import { type BackupSummary } from '../../src/core/backup/types';
-import { type ArchiveReport, type Report } from '../../src/core/protocol';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { type WorkerReport } from '../../src/core/workers';
+import { type BackupSummary } from '../../src/core/model/types/backup';
+import { type ArchiveReport, type Report } from '../../src/core/model/protocol';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { type WorkerReport } from '../../src/core/model/workers';
 import { running, withReport, withState } from './world';
 
 const AT = '2026-01-01T00:05:00.000Z';

@@ -1,7 +1,7 @@
 /** An in-memory store with Swarm's compare-and-set semantics and optional fault injection. */
-import { toStoredRecord, upgradeStoredRecord } from '../../src/core/earlier-records';
-import { OperatingError } from '../../src/core/errors';
-import { type Store, type StoredRecord } from '../../src/core/ports';
+import { toStoredRecord, upgradeStoredRecord } from '../../src/core/reconcile/earlier-records';
+import { OperatingError } from '../../src/core/base/errors';
+import { type Store, type StoredRecord } from '../../src/core/model/ports';
 
 /** Upgrades a record from any earlier format, as the real store does. */
 const asRead = (record: StoredRecord<unknown>): StoredRecord<unknown> => ({

@@ -6,26 +6,26 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { createLogger } from 'winston';
-import { type ObjectListingEntry, type ObjectStore } from '../../src/adapters/remote/object-store';
-import { OffSiteRepository } from '../../src/adapters/remote/off-site-repository';
-import { formatSegmentName, parseWalFileName } from '../../src/core/archive/wal-files';
-import { OperatingError } from '../../src/core/errors';
+import { type ObjectListingEntry, type ObjectStore } from '../../src/adapters/stores/object-store';
+import { OffSiteRepository } from '../../src/adapters/stores/off-site-repository';
+import { formatSegmentName, parseWalFileName } from '../../src/core/backups/archive/wal-files';
+import { OperatingError } from '../../src/core/base/errors';
 import { formatLsn, type Lsn } from '../../src/core/postgres/lsn';
-import { type OffSiteReport } from '../../src/core/protocol';
+import { type OffSiteReport } from '../../src/core/model/protocol';
 import {
   type DrillCorruptionReport,
   type WalPositionAtTimestamp,
-} from '../../src/core/remote/report';
+} from '../../src/core/model/protocol/off-site-report';
 import {
   timelineHistoryFileName,
   parseTimelineHistory,
   type TimelineHistoryFiles,
-} from '../../src/core/replication/timelines';
+} from '../../src/core/postgres/timelines';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
 import {
   OffSiteUploader,
   type OffSiteUploaderOptions,
-} from '../../src/instance/remote/off-site-uploader';
+} from '../../src/instance/off-site/off-site-uploader';
 import { WorkerSupervisor } from '../../src/instance/workers/supervisor';
 
 export const SEGMENT_BYTES = 1024 ** 2;

@@ -2,15 +2,19 @@
  * A cluster in each phase of each operation. The servers keep reporting that they are healthy, so
  * that only the table of conflicts can hold up a request.
  */
-import { type ImportTask } from '../../src/core/import/types';
-import { type MajorUpgradePhase } from '../../src/core/major-upgrade/types';
-import { type OperationKind } from '../../src/core/operations/kinds';
-import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { type ClusterState, type RoleChange, type RoleChangePhase } from '../../src/core/state';
-import { recordScratchRestoreRequest } from '../../src/core/transitions/backups';
-import { requestUpgradeBackup } from '../../src/core/transitions/major-upgrade';
-import { createRoleChange } from '../../src/core/transitions/roles';
+import { type ImportTask } from '../../src/core/model/types/import';
+import { type MajorUpgradePhase } from '../../src/core/model/types/major-upgrade';
+import { type OperationKind } from '../../src/core/model/types/operations';
+import { DRILL_RECOVERY_TARGET } from '../../src/core/backups/restore/scratch-restore';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import {
+  type ClusterState,
+  type RoleChange,
+  type RoleChangePhase,
+} from '../../src/core/model/state';
+import { recordScratchRestoreRequest } from '../../src/core/reconcile/transitions/backups';
+import { requestUpgradeBackup } from '../../src/core/reconcile/transitions/major-upgrade';
+import { createRoleChange } from '../../src/core/reconcile/transitions/roles';
 import { BACKUP } from './healthy';
 import { afterRecord, running, spec, withReport, withState } from './world';
 

@@ -1,4 +1,7 @@
-import { parseAllowlists, type SpecRestrictions } from '../../src/core/spec/allowlists';
+import {
+  parseAllowlists,
+  type SpecRestrictions,
+} from '../../src/core/reconcile/cluster-file/allowlists';
 
 /** The restrictions of an installation with these `--allow-…` options and no clusters. */
 export const restrictions = (

@@ -1,14 +1,14 @@
 /** An archive volume or a store in memory, to which the real retention code applies a policy. */
 import { createLogger } from 'winston';
-import { filterSegmentsFrom } from '../../src/core/archive/inventory';
-import { type SegmentInventory } from '../../src/core/archive/types';
-import { DEFAULT_WAL_SEGMENT_BYTES as segmentBytes } from '../../src/core/archive/wal-files';
-import { type BackupSummary, type CataloguedBackup } from '../../src/core/backup/types';
+import { filterSegmentsFrom } from '../../src/core/backups/archive/inventory';
+import { type SegmentInventory } from '../../src/core/model/types/archive';
+import { DEFAULT_WAL_SEGMENT_BYTES as segmentBytes } from '../../src/core/backups/archive/wal-files';
+import { type BackupSummary, type CataloguedBackup } from '../../src/core/model/types/backup';
 import { RetentionEnforcer, type RetentionContext } from '../../src/instance/retention/retention';
-import { listStoredTierBackups } from '../../src/core/retention/off-site';
-import { type PrunableArchive } from '../../src/core/retention/pruning';
-import { type StoredOffSite } from '../../src/core/remote/report';
-import { summarizeBackup } from '../../src/core/backup/backup';
+import { listStoredTierBackups } from '../../src/core/backups/retention/off-site';
+import { type PrunableArchive } from '../../src/core/backups/retention/pruning';
+import { type StoredOffSite } from '../../src/core/model/protocol/off-site-report';
+import { summarizeBackup } from '../../src/core/backups/backup';
 
 const silent = createLogger({ silent: true });
 

@@ -13,7 +13,7 @@ import {
 import { runAs } from '../integration/support/instance-process';
 import { eventually } from './eventually';
 import { freePort } from './free-port';
-import { type AzureLocation, type SftpLocation } from '../../src/core/remote/types';
+import { type AzureLocation, type SftpLocation } from '../../src/core/model/types/off-site';
 
 interface StoreServer<Location> {
   readonly location: Location;

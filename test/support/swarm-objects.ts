@@ -2,10 +2,10 @@
 import {
   buildDesiredSwarmObjects,
   type DesiredSwarmObjectInputs,
-} from '../../src/core/swarm/desired';
-import { type ObservedNode } from '../../src/core/observation';
-import { type Spec } from '../../src/core/spec/spec';
-import { type DesiredServiceSpec } from '../../src/core/steps';
+} from '../../src/core/swarm/services/desired';
+import { type ObservedNode } from '../../src/core/model/observation';
+import { type Spec } from '../../src/core/model/spec/spec';
+import { type DesiredServiceSpec } from '../../src/core/model/steps';
 
 export function spec(changes: Partial<Spec> = {}): Spec {
   return {

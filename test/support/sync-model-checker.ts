@@ -4,15 +4,15 @@
  * The primary can fail in any state, so every quorum that a failover would accept must always
  * include a standby that has the acknowledged commit.
  */
-import { type SyncStandbySet } from '../../src/core/protocol';
-import { type SyncReplicationState } from '../../src/core/state';
+import { type SyncStandbySet } from '../../src/core/model/protocol';
+import { type SyncReplicationState } from '../../src/core/model/state';
 import {
   checkFailoverQuorum,
   isSameSyncSet,
   nextSyncStep,
   renderSynchronousStandbyNames,
   type SyncObservation,
-} from '../../src/core/replication/sync';
+} from '../../src/core/availability/replication/sync';
 
 export type Configuration = SyncStandbySet | null;
 

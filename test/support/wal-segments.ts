@@ -1,5 +1,5 @@
 /** Builds valid WAL segments. `wal-check.test.ts` checks the same format against PostgreSQL. */
-import { type WalOrigin } from '../../src/core/archive/segment-scanner';
+import { type WalOrigin } from '../../src/core/backups/archive/segment-scanner';
 import { updateCrc32c, viewOf } from '../../src/core/postgres/crc32c';
 
 const PAGE = 8192;

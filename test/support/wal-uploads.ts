@@ -2,15 +2,15 @@
 import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { OffSiteRepository } from '../../src/adapters/remote/off-site-repository';
+import { OffSiteRepository } from '../../src/adapters/stores/off-site-repository';
 import {
   DEFAULT_WAL_SEGMENT_BYTES as segmentBytes,
   formatSegmentName,
-} from '../../src/core/archive/wal-files';
-import { type Compression } from '../../src/core/spec/spec';
+} from '../../src/core/backups/archive/wal-files';
+import { type Compression } from '../../src/core/model/spec/spec';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
-import { OffSiteLocation } from '../../src/instance/remote/location';
-import { WalUploader } from '../../src/instance/remote/wal-upload';
+import { OffSiteLocation } from '../../src/instance/off-site/location';
+import { WalUploader } from '../../src/instance/off-site/wal-upload';
 import { BASE, MemoryObjects } from './off-site-uploader';
 
 export const WORK = { signal: new AbortController().signal, progress: (): void => undefined };

@@ -1,6 +1,6 @@
 /** Builds users' services as Docker lists them. Each has one task. */
 import { listWorkloads } from '../../src/adapters/swarm/diagnostics';
-import { type Workloads } from '../../src/core/swarm/other-services';
+import { type Workloads } from '../../src/core/reporting/doctor/other-services';
 
 export interface ServiceFields {
   readonly constraints?: readonly string[];

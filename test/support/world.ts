@@ -1,10 +1,10 @@
 /** Builders for simulated clusters. Unspecified values default to a healthy asynchronous pair. */
-import { simulateInstances, simulateStep } from '../../src/core/model';
-import { decide, type Decision } from '../../src/core/decide';
-import { type Report } from '../../src/core/protocol';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { type Spec } from '../../src/core/spec/spec';
-import { type ClusterState } from '../../src/core/state';
+import { simulateInstances, simulateStep } from '../../src/core/reconcile/plan/model';
+import { decide, type Decision } from '../../src/core/reconcile/decide';
+import { type Report } from '../../src/core/model/protocol';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { type Spec } from '../../src/core/model/spec/spec';
+import { type ClusterState } from '../../src/core/model/state';
 
 export const NOW_MS = 1_000_000;
 

@@ -21,7 +21,7 @@ describe('generated files', () => {
     files = await generate();
   });
 
-  for (const path of ['src/core/spec/generated.ts', 'docs/reference/postgrescluster.md']) {
+  for (const path of ['src/core/model/spec/generated.ts', 'docs/reference/postgrescluster.md']) {
     it(`${path} matches the output of \`npm run generate\``, () => {
       const file = files.find((one) => one.path === path);
       expect(readFileSync(join(ROOT, path), 'utf8')).to.equal(file?.text);

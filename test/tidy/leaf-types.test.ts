@@ -5,10 +5,10 @@ import { dirname, join, relative } from 'node:path';
 import ts from 'typescript';
 
 const CORE = join(__dirname, '../../src/core');
-const MESSAGES_AND_RECORDS = ['protocol/index.ts', 'state.ts', 'spec/spec.ts'];
+const MESSAGES_AND_RECORDS = ['model/protocol/index.ts', 'model/state.ts', 'model/spec/spec.ts'];
 
 /** These functions only construct or convert the type that their module defines. */
-const ALLOWED_FUNCTIONS = ['postgres/lsn.ts', 'state.ts'];
+const ALLOWED_FUNCTIONS = ['postgres/lsn.ts', 'model/state.ts'];
 
 const read = (file: string): string => readFileSync(join(CORE, file), 'utf8');
 
@@ -43,6 +43,6 @@ describe('message and record types', () => {
       }
     }
     expect(offenders, "move the imported types to the feature's types.ts").to.deep.equal([]);
-    expect([...chains.keys()]).to.include('backup/types.ts');
+    expect([...chains.keys()]).to.include('model/types/backup.ts');
   });
 });

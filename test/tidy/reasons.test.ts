@@ -1,4 +1,4 @@
-/** Checks the properties of src/core/reasons.ts that the compiler cannot. */
+/** Checks the properties of src/core/base/reasons.ts that the compiler cannot. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';

@@ -62,7 +62,7 @@ function findPages({ path, node }: Literal): readonly string[] {
 const findUndocumented = (candidates: readonly Literal[]): readonly string[] =>
   candidates
     .filter(({ node }) => conditionReasons.includes(node.text) && !isCompared(node))
-    .filter(({ path }) => path !== 'core/reasons.ts' && !isCommandSource(path))
+    .filter(({ path }) => path !== 'core/base/reasons.ts' && !isCommandSource(path))
     .filter(
       (each) => !findPages(each).some((page) => readPage(page).includes(`\`${each.node.text}\``)),
     )
@@ -89,7 +89,7 @@ describe('the search for undocumented reasons', () => {
     ["an error code from another subject's runbook", 'instance/backup/new.ts', "fail('GitDenied')"],
     [
       "a reason from another condition's runbook",
-      'core/rules/new.ts',
+      'core/reconcile/rules/new.ts',
       "raise({ type: 'Ready', reason: 'SubnetTaken' })",
     ],
   ] as const;

@@ -39,10 +39,10 @@ export const isCompared = ({ parent }: ts.Node): boolean =>
 const COMMAND_SOURCES = [
   'cli/',
   'endpoint/',
-  'core/doctor/',
-  'core/git/poll.ts',
-  'core/init/',
-  'core/installation/advice.ts',
+  'core/reporting/doctor/',
+  'core/reconcile/git/poll.ts',
+  'core/reporting/init/',
+  'core/reporting/doctor/installation-advice.ts',
   'adapters/package/',
 ];
 

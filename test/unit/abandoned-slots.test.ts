@@ -1,9 +1,9 @@
 import { expect } from 'chai';
-import { findAssignment } from '../../src/core/assignment';
-import { type ArchiveReport } from '../../src/core/protocol';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { type DiskSpaceLevel } from '../../src/core/storage/types';
+import { findAssignment } from '../../src/core/reconcile/assignment';
+import { type ArchiveReport } from '../../src/core/model/protocol';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { type DiskSpaceLevel } from '../../src/core/model/types/storage';
 import { running, spec, withReport } from '../support/world';
 
 const ARCHIVE: ArchiveReport = {

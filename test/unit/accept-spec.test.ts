@@ -1,8 +1,8 @@
 import { expect } from 'chai';
-import { OperatingError } from '../../src/core/errors';
-import { specRecordName, stateRecordName } from '../../src/core/names';
-import { type Spec, type SpecRecord } from '../../src/core/spec/spec';
-import { createInitialClusterState } from '../../src/core/state';
+import { OperatingError } from '../../src/core/base/errors';
+import { specRecordName, stateRecordName } from '../../src/core/base/names';
+import { type Spec, type SpecRecord } from '../../src/core/model/spec/spec';
+import { createInitialClusterState } from '../../src/core/model/state';
 import {
   acceptSpec,
   listExistingClusters,

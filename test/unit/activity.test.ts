@@ -4,30 +4,30 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { OutOfMemoryDetector } from '../../src/adapters/out-of-memory';
 import { parseLogLine } from '../../src/adapters/postgres/log-line';
-import { listActivityFindings, listWriters } from '../../src/core/activity/findings';
-import { listLoginNames } from '../../src/core/activity/logins';
+import { listActivityFindings, listWriters } from '../../src/core/databases/activity/findings';
+import { listLoginNames } from '../../src/core/databases/activity/logins';
 import {
   findFailingSessions,
   findRepeatedCrashes,
   findWaitingCommits,
-} from '../../src/core/activity/recurring';
-import { listAdmittingMethods } from '../../src/core/postgres/hba-admission';
-import { checkHba } from '../../src/core/postgres/hba';
-import { chooseBackupServer } from '../../src/core/rules/backup';
+} from '../../src/core/databases/activity/recurring';
+import { listAdmittingMethods } from '../../src/core/databases/access/hba-admission';
+import { checkHba } from '../../src/core/databases/access/hba';
+import { chooseBackupServer } from '../../src/core/reconcile/rules/backup';
 import { IncidentLog } from '../../src/instance/postgres/incident-log';
-import { findStoppedProcess, isProcessHung } from '../../src/core/activity/hang';
-import { type ActivitySample } from '../../src/core/activity/sample';
-import { decide } from '../../src/core/decide';
-import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
-import { collectClusterSamples } from '../../src/core/metrics/cluster';
-import { type ActivityFinding, type Report } from '../../src/core/protocol';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
+import { findStoppedProcess, isProcessHung } from '../../src/core/databases/activity/hang';
+import { type ActivitySample } from '../../src/core/databases/activity/sample';
+import { decide } from '../../src/core/reconcile/decide';
+import { evaluateFailoverCandidates } from '../../src/core/availability/failover/candidates';
+import { collectClusterSamples } from '../../src/core/reporting/metrics/cluster';
+import { type ActivityFinding, type Report } from '../../src/core/model/protocol';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
 import {
   buildClusterStatus,
   isClusterRunningAsDeclared,
   type ClusterStatus,
-} from '../../src/core/status';
+} from '../../src/core/reporting/status';
 import { healthy, withReports } from '../support/healthy';
 import { running, spec, withReport, withSpec, withState } from '../support/world';
 

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import { checkAllowlists } from '../../src/core/spec/allowlists';
+import { checkAllowlists } from '../../src/core/reconcile/cluster-file/allowlists';
 import { restrictions } from '../support/restrictions';
-import { type SpecDraft } from '../../src/core/spec/draft';
+import { type SpecDraft } from '../../src/core/model/spec/draft';
 
 const messages = (spec: SpecDraft, images?: string, sources?: string): readonly string[] =>
   checkAllowlists(spec, restrictions({ images, sources }, [7780])).map(

@@ -1,19 +1,22 @@
 /** The spec fields that let existing applications keep their connection settings. */
 import { expect } from 'chai';
 import { CONNECTION_FORMATS } from '../../src/cli/text/connection-formats';
-import { findAssignment } from '../../src/core/assignment';
-import { type ObservedNetworkNames } from '../../src/core/observation';
-import { buildRolePrivilegeStatements } from '../../src/core/postgres/declared';
-import { renderHba } from '../../src/core/postgres/hba-file';
-import { extendHbaToSecondLogins } from '../../src/core/postgres/login-hba';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { checkAccessAllowlists, checkAllowlists } from '../../src/core/spec/allowlists';
+import { findAssignment } from '../../src/core/reconcile/assignment';
+import { type ObservedNetworkNames } from '../../src/core/model/observation';
+import { buildRolePrivilegeStatements } from '../../src/core/databases/declared';
+import { renderHba } from '../../src/core/databases/access/hba-file';
+import { extendHbaToSecondLogins } from '../../src/core/databases/access/login-hba';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import {
+  checkAccessAllowlists,
+  checkAllowlists,
+} from '../../src/core/reconcile/cluster-file/allowlists';
 import { restrictions } from '../support/restrictions';
-import { checkSpec } from '../../src/core/spec/checks';
-import { applySpecDefaults } from '../../src/core/spec/defaults';
-import { type PostgresCluster } from '../../src/core/spec/generated';
-import { resolveJoinedNetworks } from '../../src/core/swarm/joined-networks';
+import { checkSpec } from '../../src/core/reconcile/cluster-file/checks';
+import { applySpecDefaults } from '../../src/core/reconcile/cluster-file/defaults';
+import { type PostgresCluster } from '../../src/core/model/spec/generated';
+import { resolveJoinedNetworks } from '../../src/core/swarm/services/joined-networks';
 import { document } from '../support/documents';
 import { running, withSpec, withState, withSwarm } from '../support/world';
 

@@ -1,11 +1,11 @@
 /** `apply --wait` returns for a new, empty cluster only once it is protected. */
 import { expect } from 'chai';
 import { waitUntilReady } from '../../src/cli/wait';
-import { buildClusterView } from '../../src/core/build-view';
-import { findMissingProtection } from '../../src/core/conditions/protection';
-import { errorMessage } from '../../src/core/errors';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { type Spec } from '../../src/core/spec/spec';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { findMissingProtection } from '../../src/core/reporting/conditions/protection';
+import { errorMessage } from '../../src/core/base/errors';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { type Spec } from '../../src/core/model/spec/spec';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { ARCHIVE, BACKUP, healthy, withReports, WORKERS } from '../support/healthy';
 import { running, spec, withReport, withState } from '../support/world';

@@ -1,7 +1,10 @@
 import { expect } from 'chai';
-import { chooseBackup, type RestorableArchive } from '../../src/core/archive/choose-backup';
-import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
-import { parseRecoveryTarget, type RecoveryTargetDocument } from '../../src/core/restore/target';
+import { chooseBackup, type RestorableArchive } from '../../src/core/backups/archive/choose-backup';
+import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/backups/archive/wal-files';
+import {
+  parseRecoveryTarget,
+  type RecoveryTargetDocument,
+} from '../../src/core/backups/restore/target';
 import { archive, backup, HOUR_MS, timelineEnd, MORNING_MS, position } from './archive-world';
 
 const hour = (hours: number): string => new Date(MORNING_MS + hours * HOUR_MS).toISOString();

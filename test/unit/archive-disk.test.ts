@@ -1,16 +1,16 @@
 import { spawnSync } from 'node:child_process';
 import { expect } from 'chai';
-import { collectWarnings } from '../../src/core/conditions/warnings';
-import { decide } from '../../src/core/decide';
-import { simulateStep } from '../../src/core/model';
-import { findOffSiteProblem } from '../../src/core/remote/status';
-import { chooseOffSiteUploader } from '../../src/core/remote/uploader';
-import { volumeSource } from '../../src/core/storage/location';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { type DesiredService } from '../../src/core/steps';
-import { MOUNTED_DISK_PATTERN } from '../../src/core/storage/archive-disk';
-import { type ServerStorage } from '../../src/core/storage/types';
+import { collectWarnings } from '../../src/core/reporting/conditions/warnings';
+import { decide } from '../../src/core/reconcile/decide';
+import { simulateStep } from '../../src/core/reconcile/plan/model';
+import { findOffSiteProblem } from '../../src/core/backups/off-site/status';
+import { chooseOffSiteUploader } from '../../src/core/backups/off-site/uploader';
+import { volumeSource } from '../../src/core/model/storage-location';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { type DesiredService } from '../../src/core/model/steps';
+import { MOUNTED_DISK_PATTERN } from '../../src/core/swarm/storage/archive-disk';
+import { type ServerStorage } from '../../src/core/model/types/storage';
 import { running, spec, withReport, withSwarm } from '../support/world';
 
 const SOURCE = '/mnt/bulk/pgswarm.orders.pg2.archive';

@@ -5,8 +5,8 @@ import {
   trackArchiveGap,
   type ArchiveGapCheckInput,
   type TrackedArchiveGap,
-} from '../../src/core/archive/gap';
-import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
+} from '../../src/core/backups/archive/gap';
+import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/backups/archive/wal-files';
 import { archive, timelineEnd, position } from './archive-world';
 
 const BACKUP = {

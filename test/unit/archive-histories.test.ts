@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { createLogger } from 'winston';
-import { timelineHistoryDirectory } from '../../src/core/postgres/settings';
+import { timelineHistoryDirectory } from '../../src/core/databases/settings';
 import { TimelineHistoryCache } from '../../src/instance/archive/histories';
 
 const STORE = { directory: '/archive/old' };

@@ -9,9 +9,12 @@ import {
   findMissingSegments,
   mergeSegmentInventories,
   subtractSegmentInventory,
-} from '../../src/core/archive/inventory';
-import { type SegmentInventory, type SegmentRange } from '../../src/core/archive/types';
-import { DEFAULT_WAL_SEGMENT_BYTES, type WalSegment } from '../../src/core/archive/wal-files';
+} from '../../src/core/backups/archive/inventory';
+import { type SegmentInventory, type SegmentRange } from '../../src/core/model/types/archive';
+import {
+  DEFAULT_WAL_SEGMENT_BYTES,
+  type WalSegment,
+} from '../../src/core/backups/archive/wal-files';
 import fc from '../support/properties';
 
 const range = (timeline: number, from: number, to: number): SegmentRange => ({

@@ -1,13 +1,13 @@
 import { expect } from 'chai';
-import { type SegmentInventory } from '../../src/core/archive/types';
+import { type SegmentInventory } from '../../src/core/model/types/archive';
 import {
   isSegmentInTimelineHistory,
   filterSegmentsByTimelineHistory,
-} from '../../src/core/archive/lineage-segments';
+} from '../../src/core/backups/archive/lineage-segments';
 import {
   maxSegmentNumber,
   DEFAULT_WAL_SEGMENT_BYTES as SIZE,
-} from '../../src/core/archive/wal-files';
+} from '../../src/core/backups/archive/wal-files';
 import {
   findTimelineHistory,
   newestTimelineHistory,
@@ -15,7 +15,7 @@ import {
   timelineRanges,
   type TimelineHistoryFiles,
   type TimelineHistory,
-} from '../../src/core/replication/timelines';
+} from '../../src/core/postgres/timelines';
 import { lsnToBytes } from '../../src/core/postgres/lsn';
 import { timelineEnd, position } from './archive-world';
 import fc from '../support/properties';

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdir, mkdtemp, readdir, readFile, rm, stat, utimes, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { buildCurrentWindowReport } from '../../src/core/archive/window-report';
+import { buildCurrentWindowReport } from '../../src/core/backups/archive/window-report';
 import { expect } from 'chai';
 import sinon from 'sinon';
 import { LocalConnection } from '../../src/adapters/postgres/local-connection';
@@ -12,11 +12,11 @@ import {
   archiveLagMs,
   updateUnarchivedWalSamples,
   getReportedWalEndPosition,
-} from '../../src/core/archive/archive-lag';
-import { chooseBackup } from '../../src/core/archive/choose-backup';
-import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
+} from '../../src/core/backups/archive/archive-lag';
+import { chooseBackup } from '../../src/core/backups/archive/choose-backup';
+import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/backups/archive/wal-files';
 import { formatLsn, type Lsn } from '../../src/core/postgres/lsn';
-import { type StandbyReport } from '../../src/core/protocol';
+import { type StandbyReport } from '../../src/core/model/protocol';
 import {
   listPartialSegments,
   padPartialSegment,

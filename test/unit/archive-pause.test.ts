@@ -1,6 +1,9 @@
 import { expect } from 'chai';
-import { archivePauseRemainingMs, MAX_ARCHIVE_PAUSE_MS } from '../../src/core/archive/pause';
-import { type ArchivePausesByServer } from '../../src/core/archive/types';
+import {
+  archivePauseRemainingMs,
+  MAX_ARCHIVE_PAUSE_MS,
+} from '../../src/core/backups/archive/pause';
+import { type ArchivePausesByServer } from '../../src/core/model/types/archive';
 
 const pauses: ArchivePausesByServer = {
   pg1: { until: '2026-01-01T12:30:00.000Z', by: 'ada' },

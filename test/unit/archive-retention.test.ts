@@ -3,19 +3,16 @@ import {
   computeReplayRanges,
   type BackupReplayRange,
   type BaseBackup,
-} from '../../src/core/archive/backups';
-import { subtractSegmentInventory } from '../../src/core/archive/inventory';
-import { type SegmentInventory } from '../../src/core/archive/types';
+} from '../../src/core/backups/archive/backups';
+import { subtractSegmentInventory } from '../../src/core/backups/archive/inventory';
+import { type SegmentInventory } from '../../src/core/model/types/archive';
 import {
   planRetention,
   type RetentionPlan,
   type RetentionRules,
-} from '../../src/core/retention/backups';
-import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
-import {
-  findTimelineHistory,
-  type TimelineHistoryFiles,
-} from '../../src/core/replication/timelines';
+} from '../../src/core/backups/retention/backups';
+import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/backups/archive/wal-files';
+import { findTimelineHistory, type TimelineHistoryFiles } from '../../src/core/postgres/timelines';
 import { archive, backup, HOUR_MS, timelineEnd, MORNING_MS } from './archive-world';
 import fc from '../support/properties';
 

@@ -12,12 +12,12 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect } from 'chai';
-import { type Compression } from '../../src/core/archive/stored-files';
+import { type Compression } from '../../src/core/backups/archive/stored-files';
 import {
   formatSegmentName,
   parseWalFileName,
   type WalFile,
-} from '../../src/core/archive/wal-files';
+} from '../../src/core/backups/archive/wal-files';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
 import { listAvailableCompressionMethods } from '../../src/instance/archive/filters';
 import { ArchiveScrubber, countChecksumsPerRun } from '../../src/instance/archive/scrub';
@@ -26,7 +26,7 @@ import { archive } from './archive-world';
 import { spy } from 'sinon';
 import { createLogger } from 'winston';
 import { ScrubPosition } from '../../src/instance/archive/scrub-position';
-import { permit } from '../../src/core/retention/permit';
+import { permit } from '../../src/core/backups/retention/permit';
 
 const segmentBytes = 1024 ** 2;
 const CONTENT = randomBytes(segmentBytes);

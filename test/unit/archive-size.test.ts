@@ -5,18 +5,18 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import sinon from 'sinon';
 import { createLogger } from 'winston';
-import { createSegmentInventory } from '../../src/core/archive/inventory';
+import { createSegmentInventory } from '../../src/core/backups/archive/inventory';
 import {
   formatStoredWalFileName,
   walSubdirectory,
   type StoredWalFile,
-} from '../../src/core/archive/stored-files';
-import { formatSegmentName, parseWalSegmentName } from '../../src/core/archive/wal-files';
+} from '../../src/core/backups/archive/stored-files';
+import { formatSegmentName, parseWalSegmentName } from '../../src/core/backups/archive/wal-files';
 import { Archive } from '../../src/instance/archive/archive';
 import { WalCatalogue } from '../../src/instance/archive/catalogue';
 import { archive as ranges } from './archive-world';
 import fc from '../support/properties';
-import { permit } from '../../src/core/retention/permit';
+import { permit } from '../../src/core/backups/retention/permit';
 
 const DATABASE = { systemIdentifier: '7575', segmentBytes: 16 * 1024 ** 2 };
 const { segmentBytes } = DATABASE;

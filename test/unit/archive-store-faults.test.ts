@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { createSandbox } from 'sinon';
-import { parseWalFileName, type WalFile } from '../../src/core/archive/wal-files';
+import { parseWalFileName, type WalFile } from '../../src/core/backups/archive/wal-files';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
 import { listAvailableCompressionMethods } from '../../src/instance/archive/filters';
 import { failureOf } from '../support/failure';

@@ -8,17 +8,20 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createHash, randomBytes } from 'node:crypto';
 import { expect } from 'chai';
-import { formatStoredWalFileName, type Compression } from '../../src/core/archive/stored-files';
+import {
+  formatStoredWalFileName,
+  type Compression,
+} from '../../src/core/backups/archive/stored-files';
 import {
   parseWalFileName,
   formatWalFileName,
   type WalFile,
-} from '../../src/core/archive/wal-files';
+} from '../../src/core/backups/archive/wal-files';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
 import { listAvailableCompressionMethods } from '../../src/instance/archive/filters';
 import { failureOf } from '../support/failure';
 import { FileSteps } from '../support/file-steps';
-import { permit } from '../../src/core/retention/permit';
+import { permit } from '../../src/core/backups/retention/permit';
 
 const MEMORY = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
 const SEGMENT_BYTES = 64 * 1024;

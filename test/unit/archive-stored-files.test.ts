@@ -5,8 +5,8 @@ import {
   parseStoredWalFileName,
   formatStoredWalFileName,
   type Compression,
-} from '../../src/core/archive/stored-files';
-import { parseWalFileName } from '../../src/core/archive/wal-files';
+} from '../../src/core/backups/archive/stored-files';
+import { parseWalFileName } from '../../src/core/backups/archive/wal-files';
 
 const SEGMENT = '000000020000001A0000000B';
 const HASH = '0123456789abcdef0123456789abcdef';

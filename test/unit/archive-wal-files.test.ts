@@ -13,7 +13,7 @@ import {
   segmentEndLsn,
   segmentStartLsn,
   type WalFile,
-} from '../../src/core/archive/wal-files';
+} from '../../src/core/backups/archive/wal-files';
 import { compareLsn } from '../../src/core/postgres/lsn';
 import fc from '../support/properties';
 

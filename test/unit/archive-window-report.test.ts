@@ -1,12 +1,15 @@
 import { expect } from 'chai';
-import { type BaseBackup } from '../../src/core/archive/backups';
-import { type RecoveryWindowReport, type SegmentInventory } from '../../src/core/archive/types';
-import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
+import { type BaseBackup } from '../../src/core/backups/archive/backups';
+import {
+  type RecoveryWindowReport,
+  type SegmentInventory,
+} from '../../src/core/model/types/archive';
+import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/backups/archive/wal-files';
 import {
   selectBestRecoveryWindow,
   buildRecoveryWindowReport,
-} from '../../src/core/archive/window-report';
-import { type TimelineHistoryFiles } from '../../src/core/replication/timelines';
+} from '../../src/core/backups/archive/window-report';
+import { type TimelineHistoryFiles } from '../../src/core/postgres/timelines';
 import { archive, backup, timelineEnd, MORNING_MS, position } from './archive-world';
 
 const report = (

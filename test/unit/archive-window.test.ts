@@ -1,10 +1,10 @@
 import { expect } from 'chai';
-import { type BackupReplayRange, type BaseBackup } from '../../src/core/archive/backups';
-import { type SegmentInventory } from '../../src/core/archive/types';
-import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
-import { computeRecoveryWindow, type RecoveryWindow } from '../../src/core/archive/window';
+import { type BackupReplayRange, type BaseBackup } from '../../src/core/backups/archive/backups';
+import { type SegmentInventory } from '../../src/core/model/types/archive';
+import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/backups/archive/wal-files';
+import { computeRecoveryWindow, type RecoveryWindow } from '../../src/core/backups/archive/window';
 import { lsnToBytes, type Lsn } from '../../src/core/postgres/lsn';
-import { type TimelineHistoryFiles } from '../../src/core/replication/timelines';
+import { type TimelineHistoryFiles } from '../../src/core/postgres/timelines';
 import { archive, backup, timelineEnd, position } from './archive-world';
 import fc from '../support/properties';
 

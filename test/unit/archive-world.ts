@@ -1,10 +1,10 @@
 /** Builds LSNs, timelines and archives for tests. Positions are measured in segments. */
-import { type BaseBackup } from '../../src/core/archive/backups';
-import { mergeSegmentInventories } from '../../src/core/archive/inventory';
-import { type SegmentInventory } from '../../src/core/archive/types';
-import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
+import { type BaseBackup } from '../../src/core/backups/archive/backups';
+import { mergeSegmentInventories } from '../../src/core/backups/archive/inventory';
+import { type SegmentInventory } from '../../src/core/model/types/archive';
+import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/backups/archive/wal-files';
 import { formatLsn, type Lsn } from '../../src/core/postgres/lsn';
-import { type TimelineHistoryEntry } from '../../src/core/replication/types';
+import { type TimelineHistoryEntry } from '../../src/core/postgres/replication-types';
 
 /** `10.5` is the middle of segment 10. */
 export const position = (segments: number): Lsn =>

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { type Assignment } from '../../src/core/protocol';
+import { type Assignment } from '../../src/core/model/protocol';
 import {
   assignmentRejectionReason,
   shouldDeferAssignment,

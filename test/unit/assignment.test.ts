@@ -1,10 +1,10 @@
 import { expect } from 'chai';
-import { type InPlaceRestoreRequest } from '../../src/core/restore/types';
-import { findAssignment } from '../../src/core/assignment';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { type Upstream } from '../../src/core/replication/types';
-import { type RoleChange } from '../../src/core/state';
+import { type InPlaceRestoreRequest } from '../../src/core/model/types/restore';
+import { findAssignment } from '../../src/core/reconcile/assignment';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { type Upstream } from '../../src/core/postgres/replication-types';
+import { type RoleChange } from '../../src/core/model/state';
 import { running, settle, spec, withReport, withSpec, withState } from '../support/world';
 
 const upstreamIn = (situation: ClusterSnapshot): Upstream | null => {

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { expect } from 'chai';
-import { AzureStore } from '../../src/adapters/remote/azure-store';
-import { parseOffSiteSecret } from '../../src/core/remote/secret';
+import { AzureStore } from '../../src/adapters/stores/azure-store';
+import { parseOffSiteSecret } from '../../src/core/backups/off-site/secret';
 
 const entryOf = (name: string): string =>
   `<Blob><Name>${name}</Name><Properties><Content-Length>0</Content-Length></Properties><Metadata>${name.endsWith('blob') ? '' : '<hdi_isfolder>true</hdi_isfolder>'}</Metadata></Blob>`;

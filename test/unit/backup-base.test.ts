@@ -1,28 +1,28 @@
 import { expect } from 'chai';
-import { summarizeBackup } from '../../src/core/backup/backup';
+import { summarizeBackup } from '../../src/core/backups/backup';
 import {
   type Backup,
   type BackupInstruction,
   type BackupRequest,
   type BackupSummary,
   type CataloguedBackup,
-} from '../../src/core/backup/types';
-import { parseBackupMetadata, parseBackupVerification } from '../../src/core/backup/backup-json';
+} from '../../src/core/model/types/backup';
+import { parseBackupMetadata, parseBackupVerification } from '../../src/core/backups/backup-json';
 import {
   buildPgBasebackupArguments,
   estimateBackupBytes,
   parseBaseBackupProgress,
-} from '../../src/core/backup/base-backup';
-import { buildPgDumpArguments, chooseDumpCompression } from '../../src/core/backup/dump';
+} from '../../src/core/backups/base-backup';
+import { buildPgDumpArguments, chooseDumpCompression } from '../../src/core/backups/dump';
 import {
   mergeWalRanges,
   parseManifestFileLine,
   parseManifestWalRanges,
-} from '../../src/core/backup/manifest';
-import { isBackupId, isSafeRelativePath, nextBackupId } from '../../src/core/backup/names';
-import { validateBackupFileList } from '../../src/core/backup/file-list';
-import { decide } from '../../src/core/decide';
-import { OperatingError } from '../../src/core/errors';
+} from '../../src/core/backups/manifest';
+import { isBackupId, isSafeRelativePath, nextBackupId } from '../../src/core/backups/names';
+import { validateBackupFileList } from '../../src/core/backups/file-list';
+import { decide } from '../../src/core/reconcile/decide';
+import { OperatingError } from '../../src/core/base/errors';
 import { explainBackupFailure } from '../../src/instance/backup/failures';
 import { buildCombineBackupArguments } from '../../src/instance/backup/unpack';
 import { switchover, withReport, withState } from '../support/world';

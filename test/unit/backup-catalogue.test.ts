@@ -16,9 +16,9 @@ import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { expect } from 'chai';
 import sinon from 'sinon';
-import { selectReportedEarlierBackups } from '../../src/core/backup/backup';
-import { type Backup } from '../../src/core/backup/types';
-import { type BackupFileList } from '../../src/core/backup/file-list';
+import { selectReportedEarlierBackups } from '../../src/core/backups/backup';
+import { type Backup } from '../../src/core/model/types/backup';
+import { type BackupFileList } from '../../src/core/backups/file-list';
 import { BackupCatalogue, UNVERIFIED_MARKER_FILE } from '../../src/instance/backup/catalogue';
 import { BackupCopier, type BackupPeers } from '../../src/instance/backup/copies';
 import { listFilesWithChecksums } from '../../src/instance/backup/list-files';
@@ -28,7 +28,7 @@ import {
 } from '../../src/instance/major-upgrade/earlier-archives';
 import { eventually } from '../support/eventually';
 import { failureOf } from '../support/failure';
-import { permit } from '../../src/core/retention/permit';
+import { permit } from '../../src/core/backups/retention/permit';
 
 const SYSTEM = '7575';
 

@@ -1,10 +1,10 @@
 import { expect } from 'chai';
-import { findBackupProblem } from '../../src/core/backup/health';
-import { type BackupResult } from '../../src/core/backup/types';
-import { decide } from '../../src/core/decide';
-import { collectClusterSamples } from '../../src/core/metrics/cluster';
-import { buildClusterView } from '../../src/core/build-view';
-import { buildClusterStatus } from '../../src/core/status';
+import { findBackupProblem } from '../../src/core/backups/health';
+import { type BackupResult } from '../../src/core/model/types/backup';
+import { decide } from '../../src/core/reconcile/decide';
+import { collectClusterSamples } from '../../src/core/reporting/metrics/cluster';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { buildClusterStatus } from '../../src/core/reporting/status';
 import { running } from '../support/world';
 
 const NOW = '2026-01-01T12:00:00.000Z';

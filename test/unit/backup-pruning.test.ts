@@ -5,18 +5,18 @@ import {
   computeReplayRanges,
   isUsableBackup,
   selectBaseBackups,
-} from '../../src/core/archive/backups';
+} from '../../src/core/backups/archive/backups';
 import { expect } from 'chai';
-import { findMissingWalFiles } from '../../src/core/archive/missing-files';
-import { DEFAULT_WAL_SEGMENT_BYTES as segmentBytes } from '../../src/core/archive/wal-files';
-import { decideBackupRetention, computeWalCutoffs } from '../../src/core/retention/pruning';
+import { findMissingWalFiles } from '../../src/core/backups/archive/missing-files';
+import { DEFAULT_WAL_SEGMENT_BYTES as segmentBytes } from '../../src/core/backups/archive/wal-files';
+import { decideBackupRetention, computeWalCutoffs } from '../../src/core/backups/retention/pruning';
 import {
   selectBackupsToVerify,
   markDependentBackupsCorrupt,
   markAbandonedChains,
-} from '../../src/core/backup/damage';
-import { type BackupSummary } from '../../src/core/backup/types';
-import { type RetentionSpec } from '../../src/core/spec/spec';
+} from '../../src/core/backups/damage';
+import { type BackupSummary } from '../../src/core/model/types/backup';
+import { type RetentionSpec } from '../../src/core/model/spec/spec';
 import { archive, HOUR_MS, MORNING_MS, position, timelineEnd } from './archive-world';
 
 const time = (hour: number): string => new Date(MORNING_MS + hour * HOUR_MS).toISOString();

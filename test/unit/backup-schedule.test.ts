@@ -8,17 +8,17 @@ import {
   isTimeZone,
   nextCronOccurrence,
   validateCronExpression,
-} from '../../src/core/backup/schedule';
-import { selectReportedBackups } from '../../src/core/backup/backup';
-import { decide } from '../../src/core/decide';
-import { collectClusterSamples } from '../../src/core/metrics/cluster';
-import { recordBackupResult } from '../../src/core/transitions/backups';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { type ScheduleSpec } from '../../src/core/spec/spec';
-import { type ClusterState } from '../../src/core/state';
-import { buildClusterStatus } from '../../src/core/status';
-import { buildClusterView } from '../../src/core/build-view';
-import { type BackupSummary, type BackupTask } from '../../src/core/backup/types';
+} from '../../src/core/backups/schedule';
+import { selectReportedBackups } from '../../src/core/backups/backup';
+import { decide } from '../../src/core/reconcile/decide';
+import { collectClusterSamples } from '../../src/core/reporting/metrics/cluster';
+import { recordBackupResult } from '../../src/core/reconcile/transitions/backups';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { type ScheduleSpec } from '../../src/core/model/spec/spec';
+import { type ClusterState } from '../../src/core/model/state';
+import { buildClusterStatus } from '../../src/core/reporting/status';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { type BackupSummary, type BackupTask } from '../../src/core/model/types/backup';
 import { BACKUP } from '../support/healthy';
 import fc from '../support/properties';
 import {

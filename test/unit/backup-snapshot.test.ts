@@ -10,18 +10,18 @@ import {
   readManifestWalRanges,
   writeManifest,
 } from '../../src/instance/backup/manifest-file';
-import { selectBaseBackups } from '../../src/core/archive/backups';
+import { selectBaseBackups } from '../../src/core/backups/archive/backups';
 import {
   type BackupMethod,
   type BackupRequest,
   type BackupWalRange,
-} from '../../src/core/backup/types';
+} from '../../src/core/model/types/backup';
 import {
   isExcludedFromSnapshot,
   parseBackupLabel,
   computeSnapshotWalRanges,
-} from '../../src/core/backup/snapshot';
-import { decide } from '../../src/core/decide';
+} from '../../src/core/backups/snapshot';
+import { decide } from '../../src/core/reconcile/decide';
 import {
   supportsReflinks,
   reflinkFile,

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { Docker } from '../../src/adapters/swarm/docker';
 import { observeAllClusters, observeSwarm } from '../../src/adapters/swarm/observe';
 import { BatchedSwarmObserver } from '../../src/adapters/swarm/batched-observer';
-import { type ObservedSwarm } from '../../src/core/observation';
+import { type ObservedSwarm } from '../../src/core/model/observation';
 import { pairs } from '../bench/scale/clusters';
 import { DockerStandIn } from '../bench/scale/docker';
 

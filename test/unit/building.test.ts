@@ -5,19 +5,19 @@
 import { expect } from 'chai';
 import { listBuildContext } from '../../src/adapters/package/context';
 import { PACKAGE_DIRECTORY } from '../../src/adapters/version';
-import { baseImageSuffix, postgresVersionFromEnv } from '../../src/core/building/base';
-import { resolveDockerHost } from '../../src/core/building/hosts';
-import { planNodeModulesLayout, type NpmPackage } from '../../src/core/building/modules';
+import { baseImageSuffix, postgresVersionFromEnv } from '../../src/core/swarm/images/base';
+import { resolveDockerHost } from '../../src/core/swarm/images/hosts';
+import { planNodeModulesLayout, type NpmPackage } from '../../src/core/swarm/images/modules';
 import {
   formatTransferProgress,
   parseBuildStep,
   updateLayerProgress,
-} from '../../src/core/building/progress';
+} from '../../src/core/swarm/images/progress';
 import {
   getDockerBuildArguments,
   type ImageBuildConfig,
-} from '../../src/core/building/build-config';
-import { formatLocalImageName } from '../../src/core/swarm/image-name';
+} from '../../src/core/swarm/images/build-config';
+import { formatLocalImageName } from '../../src/core/swarm/services/image-name';
 
 describe('the name of a built image', () => {
   for (const [from, postgres, name] of [

@@ -1,25 +1,29 @@
 /** Tests how the upstream of a cascading standby is chosen from the servers' reports. */
 import { expect } from 'chai';
-import { buildAssignment, collectFlushLsns } from '../../src/core/assignment';
-import { desiredLeaseContract } from '../../src/core/failover/contract';
+import { buildAssignment, collectFlushLsns } from '../../src/core/reconcile/assignment';
+import { desiredLeaseContract } from '../../src/core/availability/failover/contract';
 import {
   RECONNECT_TIMEOUT_MS,
   updateUpstreamConnections,
   type UpstreamConnections,
-} from '../../src/core/memory/upstream-connections';
-import { type PostgresReport, type StandbyReport } from '../../src/core/protocol';
+} from '../../src/core/model/upstream-connections';
+import { type PostgresReport, type StandbyReport } from '../../src/core/model/protocol';
 import {
   chooseUpstream,
   buildUpstreamStatus,
   isReceivingWal,
   UPSTREAM_STABILIZATION_MS,
-} from '../../src/core/replication/cascade';
-import { getUpstreamChain } from '../../src/core/replication/tree';
-import { type ServerView, type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { type Spec } from '../../src/core/spec/spec';
-import { buildClusterStatus } from '../../src/core/status';
-import { decide } from '../../src/core/decide';
+} from '../../src/core/availability/replication/cascade';
+import { getUpstreamChain } from '../../src/core/availability/replication/tree';
+import {
+  type ServerView,
+  type ClusterSnapshot,
+  type ClusterView,
+} from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { type Spec } from '../../src/core/model/spec/spec';
+import { buildClusterStatus } from '../../src/core/reporting/status';
+import { decide } from '../../src/core/reconcile/decide';
 import { NOW_MS, running, settle, spec, withReport, withSpec } from '../support/world';
 
 const SERVERS: Spec['servers'] = [

@@ -1,16 +1,16 @@
 import { expect } from 'chai';
-import { checkSpec } from '../../src/core/spec/checks';
-import { type ExistingCluster } from '../../src/core/spec/existing-clusters';
+import { checkSpec } from '../../src/core/reconcile/cluster-file/checks';
+import { type ExistingCluster } from '../../src/core/model/spec/existing-clusters';
 import {
   createFieldError,
   formatFindings,
   hasErrors,
   sortFindings,
   createFieldWarning,
-} from '../../src/core/spec/findings';
-import { type SyncReplicationSpec } from '../../src/core/spec/spec';
-import { type PostgresCluster, type Server } from '../../src/core/spec/generated';
-import { MANAGED_PARAMETER_NAMES } from '../../src/core/postgres/settings';
+} from '../../src/core/model/spec/findings';
+import { type SyncReplicationSpec } from '../../src/core/model/spec/spec';
+import { type PostgresCluster, type Server } from '../../src/core/model/spec/generated';
+import { MANAGED_PARAMETER_NAMES } from '../../src/core/databases/settings';
 import { document, server, withPostgres } from '../support/documents';
 import { node } from '../support/swarm-objects';
 

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { run } from '../../src/cli/commands/apply';
-import { specRecordName } from '../../src/core/names';
-import { type SpecRecord } from '../../src/core/spec/spec';
+import { specRecordName } from '../../src/core/base/names';
+import { type SpecRecord } from '../../src/core/model/spec/spec';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 
 const file = (primary: string): string => `

@@ -6,8 +6,8 @@ import { expect } from 'chai';
 import { loadAll } from 'js-yaml';
 import { parseSecondsOption } from '../../src/cli/arguments';
 import { runCli } from '../../src/cli/main';
-import { specRecordName } from '../../src/core/names';
-import { type SpecRecord } from '../../src/core/spec/spec';
+import { specRecordName } from '../../src/core/base/names';
+import { type SpecRecord } from '../../src/core/model/spec/spec';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { running, withReport } from '../support/world';
 

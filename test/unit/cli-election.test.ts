@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { runCli } from '../../src/cli/main';
-import { OperatingError } from '../../src/core/errors';
-import { specRecordName } from '../../src/core/names';
-import { type SpecRecord } from '../../src/core/spec/spec';
+import { OperatingError } from '../../src/core/base/errors';
+import { specRecordName } from '../../src/core/base/names';
+import { type SpecRecord } from '../../src/core/model/spec/spec';
 import { portsOf, recordingOutput, world, type World } from '../support/cli-ports';
 
 const ELECTION = new OperatingError('transient', 'SwarmWithoutLeader', 'node lost leader status');

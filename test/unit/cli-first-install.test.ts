@@ -10,7 +10,7 @@ import { IMAGE_SUBCOMMANDS } from '../../src/cli/commands/image';
 import { addBuildName } from '../../src/cli/image-build-name';
 import { runCli } from '../../src/cli/main';
 import { type SwarmConnection } from '../../src/cli/ports';
-import { formatLocalImageName } from '../../src/core/swarm/image-name';
+import { formatLocalImageName } from '../../src/core/swarm/services/image-name';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { DockerImages, image } from '../support/docker-images';
 import { DockerService, emptySwarm } from '../support/docker-service';

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { runCli } from '../../src/cli/main';
-import { stateRecordName } from '../../src/core/names';
-import { type ClusterState } from '../../src/core/state';
+import { stateRecordName } from '../../src/core/base/names';
+import { type ClusterState } from '../../src/core/model/state';
 import { portsOf, recordingOutput, running, world } from '../support/cli-ports';
 import { spec } from '../support/world';
 

@@ -8,7 +8,7 @@ import { Docker } from '../../src/adapters/swarm/docker';
 import { ImageClient } from '../../src/adapters/swarm/images';
 import { PACKAGE_DIRECTORY, version } from '../../src/adapters/version';
 import { runImageBuild, type ImageBuildOptions } from '../../src/cli/commands/image-build';
-import { NODE_IMAGE } from '../../src/core/building/build-config';
+import { NODE_IMAGE } from '../../src/core/swarm/images/build-config';
 import { runCli } from '../../src/cli/main';
 import { type CliOutput } from '../../src/cli/text/output';
 import { type CliPorts, type SwarmConnection } from '../../src/cli/ports';

@@ -8,13 +8,13 @@ import { InstallationClient } from '../../src/adapters/swarm/installation';
 import { runCli } from '../../src/cli/main';
 import { type SwarmConnection } from '../../src/cli/ports';
 import { version } from '../../src/adapters/version';
-import { formatLocalImageName } from '../../src/core/swarm/image-name';
-import { getEnvVariable, type ServiceSpec } from '../../src/core/installation/service-spec';
-import { type ClusterSnapshot } from '../../src/core/situation';
+import { formatLocalImageName } from '../../src/core/swarm/services/image-name';
+import { getEnvVariable, type ServiceSpec } from '../../src/core/swarm/installation/service-spec';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { DockerService, emptySwarm } from '../support/docker-service';
 import { running, withState } from '../support/world';
-import { type GitPollStatus } from '../../src/core/git/poll';
+import { type GitPollStatus } from '../../src/core/reconcile/git/poll';
 
 const REGISTRY = 'registry.example.com/pgswarm';
 const ROOT_KEY = 'pgswarm.root-key';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { convertObservationToLocalClock } from '../../src/cli/cluster';
-import { type ClusterObservation } from '../../src/core/observation';
+import { type ClusterObservation } from '../../src/core/model/observation';
 import { running } from '../support/world';
 
 const { reports, swarm } = running().observation;

@@ -4,7 +4,7 @@ import { expect } from 'chai';
 import { type InstallationClient } from '../../src/adapters/swarm/installation';
 import { runCli } from '../../src/cli/main';
 import { type CliPorts } from '../../src/cli/ports';
-import { OperatingError } from '../../src/core/errors';
+import { OperatingError } from '../../src/core/base/errors';
 import { serveWebUi, stopServing, TOKEN, type ServedPage } from '../page/browser';
 import { portsOf, recordingOutput, running, world } from '../support/cli-ports';
 import { spec } from '../support/world';

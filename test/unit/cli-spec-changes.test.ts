@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { listSpecChanges, type SpecChange } from '../../src/cli/text/spec-changes';
-import { type Spec } from '../../src/core/spec/spec';
+import { type Spec } from '../../src/core/model/spec/spec';
 import { spec } from '../support/world';
 
 const BASE = spec({});

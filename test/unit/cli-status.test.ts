@@ -3,17 +3,17 @@ import { formatBackups } from '../../src/cli/commands/backup';
 import { plainTextStyler } from '../../src/cli/text/output';
 import { formatAge } from '../../src/cli/text/quantity-text';
 import { formatClusterList, formatClusterStatus } from '../../src/cli/text/status-text';
-import { type ArchiveStatus } from '../../src/core/archive/status';
-import { type RecoveryWindowReport } from '../../src/core/archive/types';
-import { type WalDivergence } from '../../src/core/protocol';
-import { type DataLoss } from '../../src/core/state';
+import { type ArchiveStatus } from '../../src/core/backups/archive/status';
+import { type RecoveryWindowReport } from '../../src/core/model/types/archive';
+import { type WalDivergence } from '../../src/core/model/protocol';
+import { type DataLoss } from '../../src/core/model/state';
 import {
   isClusterRunningAsDeclared,
   type BackupStatus,
   type ServerStatus,
   type ClusterStatus,
-} from '../../src/core/status';
-import { type Reason } from '../../src/core/reasons';
+} from '../../src/core/reporting/status';
+import { type Reason } from '../../src/core/base/reasons';
 
 const NOW = new Date('2026-01-01T12:00:00.000Z');
 

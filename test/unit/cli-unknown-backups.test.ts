@@ -5,7 +5,7 @@ import { run as load } from '../../src/cli/commands/load';
 import { run as upgrade } from '../../src/cli/commands/major-upgrade';
 import { restore } from '../../src/cli/commands/restore';
 import { type CliPorts } from '../../src/cli/ports';
-import { errorMessage, OperatingError } from '../../src/core/errors';
+import { errorMessage, OperatingError } from '../../src/core/base/errors';
 import { portsOf, recordingOutput, running, world } from '../support/cli-ports';
 import { spec } from '../support/world';
 

@@ -3,17 +3,17 @@
  * explains why. The commands run against an in-memory store.
  */
 import { expect } from 'chai';
-import { buildDumpLoadInstruction } from '../../src/core/backup/load';
+import { buildDumpLoadInstruction } from '../../src/core/backups/load';
 import { runCli } from '../../src/cli/main';
-import { type BackupRequest, type BackupSummary } from '../../src/core/backup/types';
-import { OperatingError } from '../../src/core/errors';
-import { specRecordName, stateRecordName } from '../../src/core/names';
-import { type StoredRecord } from '../../src/core/ports';
-import { type Report } from '../../src/core/protocol';
-import { type RecoveryProblem } from '../../src/core/restore/types';
-import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { type ClusterState, type RoleChange } from '../../src/core/state';
+import { type BackupRequest, type BackupSummary } from '../../src/core/model/types/backup';
+import { OperatingError } from '../../src/core/base/errors';
+import { specRecordName, stateRecordName } from '../../src/core/base/names';
+import { type StoredRecord } from '../../src/core/model/ports';
+import { type Report } from '../../src/core/model/protocol';
+import { type RecoveryProblem } from '../../src/core/model/types/restore';
+import { DRILL_RECOVERY_TARGET } from '../../src/core/backups/restore/scratch-restore';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { type ClusterState, type RoleChange } from '../../src/core/model/state';
 import { acts, portsOf, recordingOutput, world, type World } from '../support/cli-ports';
 import { type MemoryStore } from '../support/memory-store';
 import {

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { waitForCluster } from '../../src/cli/wait';
-import { type Report } from '../../src/core/protocol';
+import { type Report } from '../../src/core/model/protocol';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { failureOf } from '../support/failure';
 import { running, withReport } from '../support/world';

@@ -1,20 +1,26 @@
 import { expect } from 'chai';
 import { run as connect } from '../../src/cli/commands/connect';
-import { findAssignment } from '../../src/core/assignment';
-import { evaluateConditions } from '../../src/core/conditions/verdicts';
-import { specRecordName } from '../../src/core/names';
-import { withIdentity } from '../../src/core/recovery/identity';
-import { isPasswordUnverified, recordInheritedLogins } from '../../src/core/recovery/passwords';
-import { buildUploadContext, chooseOffSiteUploader } from '../../src/core/remote/uploader';
-import { buildBootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { type Spec } from '../../src/core/spec/spec';
+import { findAssignment } from '../../src/core/reconcile/assignment';
+import { evaluateConditions } from '../../src/core/reporting/conditions/verdicts';
+import { specRecordName } from '../../src/core/base/names';
+import { withIdentity } from '../../src/core/availability/recovery-files/identity';
+import {
+  isPasswordUnverified,
+  recordInheritedLogins,
+} from '../../src/core/reconcile/transitions/inherited-passwords';
+import {
+  buildUploadContext,
+  chooseOffSiteUploader,
+} from '../../src/core/backups/off-site/uploader';
+import { buildBootstrapRestoreConfig } from '../../src/core/backups/restore/bootstrap';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { type Spec } from '../../src/core/model/spec/spec';
 import {
   createInitialClusterState,
   type ClusterState,
   type ClusterIdentity,
-} from '../../src/core/state';
+} from '../../src/core/model/state';
 import { ClusterRecords } from '../../src/operator/cluster/records';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { failureOf } from '../support/failure';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { createActor, SimulatedClock, type Actor } from 'xstate';
-import { type ErrorKind } from '../../src/core/errors';
+import { type ErrorKind } from '../../src/core/base/errors';
 import {
   createClusterStateMachine,
   type ClusterReconcileLoop,

@@ -4,10 +4,10 @@
  * found a split-brain in this case.
  */
 import { expect } from 'chai';
-import { OperatingError } from '../../src/core/errors';
-import { specRecordName, stateRecordName } from '../../src/core/names';
-import { type StoredRecord } from '../../src/core/ports';
-import { createInitialClusterState, type ClusterState } from '../../src/core/state';
+import { OperatingError } from '../../src/core/base/errors';
+import { specRecordName, stateRecordName } from '../../src/core/base/names';
+import { type StoredRecord } from '../../src/core/model/ports';
+import { createInitialClusterState, type ClusterState } from '../../src/core/model/state';
 import { ClusterRecords } from '../../src/operator/cluster/records';
 import { MemoryStore } from '../support/memory-store';
 import { empty } from '../support/world';

@@ -1,5 +1,8 @@
 import { expect } from 'chai';
-import { compactHistories, expandHistories } from '../../src/core/archive/compact-histories';
+import {
+  compactHistories,
+  expandHistories,
+} from '../../src/core/backups/archive/compact-histories';
 import { timelineEnd } from './archive-world';
 import fc from '../support/properties';
 

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import { getConditionSummary } from '../../src/core/conditions/summaries';
-import { type Reason } from '../../src/core/reasons';
+import { getConditionSummary } from '../../src/core/reporting/conditions/summaries';
+import { type Reason } from '../../src/core/base/reasons';
 
 const headline = (type: string, reason: Reason): string => getConditionSummary({ type, reason });
 

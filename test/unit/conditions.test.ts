@@ -5,26 +5,26 @@ import {
   MISSING_MEASUREMENT_GRACE_PERIOD_MS,
   trackConditions,
   type TrackedCondition,
-} from '../../src/core/conditions/tracking';
-import { evaluateConditions } from '../../src/core/conditions/verdicts';
-import { decide } from '../../src/core/decide';
+} from '../../src/core/reporting/conditions/tracking';
+import { evaluateConditions } from '../../src/core/reporting/conditions/verdicts';
+import { decide } from '../../src/core/reconcile/decide';
 import {
   EMPTY_TRACKED_REPORTS,
   recordServerReport as remember,
-} from '../../src/core/memory/reports';
-import { collectClusterSamples } from '../../src/core/metrics/cluster';
-import { type Report } from '../../src/core/protocol';
-import { type ConditionType } from '../../src/core/rules/rule';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
+} from '../../src/core/reconcile/leader-memory/reports';
+import { collectClusterSamples } from '../../src/core/reporting/metrics/cluster';
+import { type Report } from '../../src/core/model/protocol';
+import { type ConditionType } from '../../src/core/reconcile/rules/rule';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
 import {
   isClusterRunningAsDeclared,
   buildClusterStatus,
   type Condition,
   type ClusterStatus,
-} from '../../src/core/status';
-import { type WorkerReport } from '../../src/core/workers';
-import { type Reason } from '../../src/core/reasons';
+} from '../../src/core/reporting/status';
+import { type WorkerReport } from '../../src/core/model/workers';
+import { type Reason } from '../../src/core/base/reasons';
 import { ARCHIVE, BACKUP, healthy, SPACE, withReports, WORKERS } from '../support/healthy';
 import {
   empty,

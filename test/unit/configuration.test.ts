@@ -3,21 +3,21 @@
  * and complete rollouts against the model.
  */
 import { expect } from 'chai';
-import { findAssignment } from '../../src/core/assignment';
-import { decide } from '../../src/core/decide';
-import { simulateStep } from '../../src/core/model';
+import { findAssignment } from '../../src/core/reconcile/assignment';
+import { decide } from '../../src/core/reconcile/decide';
+import { simulateStep } from '../../src/core/reconcile/plan/model';
 import {
   simulateParameterChange,
   describeParameterEffect,
-} from '../../src/core/spec/parameter-changes';
-import { type DumpLoadTask } from '../../src/core/backup/types';
-import { type ServerProblem } from '../../src/core/protocol';
-import { activeRestartId, findReplacementBlocker } from '../../src/core/restarts/gate';
-import { ROLLING_RESTART_BACKOFF_THRESHOLD } from '../../src/core/rules/configuration';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { type Spec } from '../../src/core/spec/spec';
-import { type ClusterState } from '../../src/core/state';
+} from '../../src/core/databases/parameter-changes';
+import { type DumpLoadTask } from '../../src/core/model/types/backup';
+import { type ServerProblem } from '../../src/core/model/protocol';
+import { activeRestartId, findReplacementBlocker } from '../../src/core/availability/restarts/gate';
+import { ROLLING_RESTART_BACKOFF_THRESHOLD } from '../../src/core/reconcile/rules/configuration';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { type Spec } from '../../src/core/model/spec/spec';
+import { type ClusterState } from '../../src/core/model/state';
 import { running, settle, withReport, withSpec, withState, withSwarm } from '../support/world';
 
 const pair = running();

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import { listSpecChangeImpacts } from '../../src/core/spec/change-impacts';
-import { type RetentionSpec, type Spec } from '../../src/core/spec/spec';
+import { listSpecChangeImpacts } from '../../src/core/reconcile/cluster-file/change-impacts';
+import { type RetentionSpec, type Spec } from '../../src/core/model/spec/spec';
 import { spec } from '../support/world';
 
 const DAY_MS = 86_400_000;

@@ -4,10 +4,10 @@ import {
   buildCollationRepairSql,
 } from '../../src/core/postgres/contents';
 import { type CollationMismatch, type DatabaseWarningsReport } from '../../src/core/postgres/types';
-import { decide } from '../../src/core/decide';
-import { planReconciliation } from '../../src/core/forecast';
-import { buildClusterView } from '../../src/core/build-view';
-import { isClusterRunningAsDeclared, buildClusterStatus } from '../../src/core/status';
+import { decide } from '../../src/core/reconcile/decide';
+import { planReconciliation } from '../../src/core/reconcile/plan/forecast';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { isClusterRunningAsDeclared, buildClusterStatus } from '../../src/core/reporting/status';
 import { running, withReport, withSpec } from '../support/world';
 
 const NOTHING = { count: 0, names: [] };

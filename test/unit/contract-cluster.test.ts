@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import { runCli } from '../../src/cli/main';
 import { type CliPorts } from '../../src/cli/ports';
-import { decide } from '../../src/core/decide';
-import { buildClusterView } from '../../src/core/build-view';
-import { buildClusterStatus } from '../../src/core/status';
+import { decide } from '../../src/core/reconcile/decide';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { buildClusterStatus } from '../../src/core/reporting/status';
 import { recorded } from '../contract/recorded';
 import { sentences, takenAway } from '../contract/taken-away';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';

@@ -2,10 +2,13 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { isProgressMarkerMissing } from '../../src/core/rollback/ledger';
-import { type VolumeLedger } from '../../src/core/rollback/types';
-import { checkRecordFreshness, getRecordTermHistory } from '../../src/core/rollback/lineage';
-import { openLedgerFile } from '../../src/instance/rollback/ledger-file';
+import { isProgressMarkerMissing } from '../../src/core/availability/outdated-state/ledger';
+import { type VolumeLedger } from '../../src/core/model/types/outdated-state';
+import {
+  checkRecordFreshness,
+  getRecordTermHistory,
+} from '../../src/core/availability/outdated-state/lineage';
+import { openLedgerFile } from '../../src/instance/outdated-state/ledger-file';
 import { readVolumeStatus } from '../../src/instance/volume/volume';
 import { storedHistories, type Moment } from '../contract/stored/histories';
 import { versionsSince } from '../support/releases';

@@ -4,13 +4,16 @@
  * try every partition of the peers.
  */
 import { expect } from 'chai';
-import { decide } from '../../src/core/decide';
-import { assignedLeaseContract, maxUnreachablePeers } from '../../src/core/failover/contract';
-import { simulateStep } from '../../src/core/model';
-import { PROTOCOL_VERSION, type LeaseContract } from '../../src/core/protocol';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { type ServerSpec } from '../../src/core/spec/spec';
+import { decide } from '../../src/core/reconcile/decide';
+import {
+  assignedLeaseContract,
+  maxUnreachablePeers,
+} from '../../src/core/availability/failover/contract';
+import { simulateStep } from '../../src/core/reconcile/plan/model';
+import { PROTOCOL_VERSION, type LeaseContract } from '../../src/core/model/protocol';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { type ServerSpec } from '../../src/core/model/spec/spec';
 import { running, spec, withReport, withSpec } from '../support/world';
 import fc from '../support/properties';
 

@@ -11,7 +11,7 @@ import {
   SIGNATURE_HEADER,
   signRequest,
 } from '../../src/adapters/control/signing';
-import { type Report } from '../../src/core/protocol';
+import { type Report } from '../../src/core/model/protocol';
 
 const KEY = Buffer.from('the key of the cluster');
 const REPORT = { cluster: 'orders', server: 'pg1' } as unknown as Report;

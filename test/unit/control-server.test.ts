@@ -18,12 +18,12 @@ import {
   signResponse,
   signRequest,
 } from '../../src/adapters/control/signing';
-import { OperatingError } from '../../src/core/errors';
+import { OperatingError } from '../../src/core/base/errors';
 import {
   type HeartbeatResponse,
   type NotLeaderResponse,
   type Report,
-} from '../../src/core/protocol';
+} from '../../src/core/model/protocol';
 
 const ordersKey = Buffer.alloc(32, 1);
 const invoicesKey = Buffer.alloc(32, 2);

@@ -1,9 +1,9 @@
 /** A leader that reaches no other operator must not mistake the servers it hears for the whole cluster. */
 import { expect } from 'chai';
-import { buildClusterView } from '../../src/core/build-view';
-import { describeForcedPromotion } from '../../src/core/failover/forced-promotion';
-import { findOutage, turnDurationMs } from '../../src/core/overlay/resignation';
-import { type ClusterView, type ServerView } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { describeForcedPromotion } from '../../src/core/availability/failover/forced-promotion';
+import { findOutage, turnDurationMs } from '../../src/core/availability/overlay/resignation';
+import { type ClusterView, type ServerView } from '../../src/core/model/situation';
 import { running, stoppedReport, withReport } from '../support/world';
 
 const LSN = '0/3000000';

@@ -8,17 +8,17 @@ import { type DiscardWalOptions, discardWal } from '../../src/instance/retention
 import { expect } from 'chai';
 import sinon from 'sinon';
 import { createLogger } from 'winston';
-import { findBlockingDamage, listGapSegments } from '../../src/core/archive/damaged-wal';
-import { parseTimelineHistory } from '../../src/core/replication/timelines';
-import { renderHistoryWithGap } from '../../src/core/replication/wal-gap';
-import { SegmentScanner } from '../../src/core/archive/segment-scanner';
-import { truncateFileHash } from '../../src/core/archive/stored-files';
+import { findBlockingDamage, listGapSegments } from '../../src/core/backups/archive/damaged-wal';
+import { parseTimelineHistory } from '../../src/core/postgres/timelines';
+import { renderHistoryWithGap } from '../../src/core/postgres/wal-gap';
+import { SegmentScanner } from '../../src/core/backups/archive/segment-scanner';
+import { truncateFileHash } from '../../src/core/backups/archive/stored-files';
 import {
   formatWalFileName,
   parseWalSegmentName,
   segmentFile,
   type WalFile,
-} from '../../src/core/archive/wal-files';
+} from '../../src/core/backups/archive/wal-files';
 import { formatLsn } from '../../src/core/postgres/lsn';
 import { Archive } from '../../src/instance/archive/archive';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';

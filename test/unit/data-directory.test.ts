@@ -7,8 +7,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { writeFileDurably } from '../../src/adapters/postgres/durable-files';
-import { type InstanceSettings } from '../../src/core/protocol';
-import { renderHba } from '../../src/core/postgres/hba-file';
+import { type InstanceSettings } from '../../src/core/model/protocol';
+import { renderHba } from '../../src/core/databases/access/hba-file';
 import {
   restorePreviousHbaFile,
   writeHbaFile,

@@ -1,27 +1,27 @@
 /** A failover reports "no data lost" only with proof. */
 import { expect } from 'chai';
 import { formatDataLossHistory, summarizeDataLoss } from '../../src/cli/text/data-loss-text';
-import { isDataLoss } from '../../src/core/failover/data-loss';
-import { upgradeStoredRecord } from '../../src/core/earlier-records';
+import { isDataLoss } from '../../src/core/availability/failover/data-loss';
+import { upgradeStoredRecord } from '../../src/core/reconcile/earlier-records';
 import {
   proveLosslessPromotion,
   type LosslessFailoverProof,
-} from '../../src/core/failover/loss-proof';
-import { type WalDivergence, type Report } from '../../src/core/protocol';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { type ClusterState } from '../../src/core/state';
+} from '../../src/core/availability/failover/loss-proof';
+import { type WalDivergence, type Report } from '../../src/core/model/protocol';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { type ClusterState } from '../../src/core/model/state';
 import {
   recordDataLossAssessment,
   recordMeasuredDataLoss,
   describeLostTransactions,
-} from '../../src/core/transitions/losses';
+} from '../../src/core/reconcile/transitions/losses';
 import {
   beginFailover,
   finishRoleChange,
   recordNewPrimary,
-} from '../../src/core/transitions/roles';
-import { dataLossRules } from '../../src/core/rules/losses';
+} from '../../src/core/reconcile/transitions/roles';
+import { dataLossRules } from '../../src/core/reconcile/rules/losses';
 import { running, spec, stoppedReport, withReport, withSpec, withState } from '../support/world';
 
 const pair = running();

@@ -3,39 +3,46 @@
  * cluster and names the expected rule. A separate test checks that every rule has a case.
  */
 import { expect } from 'chai';
-import { recordBackupRequest, recordBackupResult } from '../../src/core/transitions/backups';
-import { type RecoveryWindowReport } from '../../src/core/archive/types';
-import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
+import {
+  recordBackupRequest,
+  recordBackupResult,
+} from '../../src/core/reconcile/transitions/backups';
+import { type RecoveryWindowReport } from '../../src/core/model/types/archive';
+import { DRILL_RECOVERY_TARGET } from '../../src/core/backups/restore/scratch-restore';
 import {
   type InPlaceRestoreRequest,
   type RestoreProgress,
   type RestoreTask,
   type ScratchRestoreOutcome,
   type ScratchRestoreTask,
-} from '../../src/core/restore/types';
+} from '../../src/core/model/types/restore';
 import {
   type BackupRequest,
   type BackupSummary,
   type BackupTask,
   type DumpLoadRequest,
   type DumpLoadTask,
-} from '../../src/core/backup/types';
-import { type ObservedTask } from '../../src/core/observation';
+} from '../../src/core/model/types/backup';
+import { type ObservedTask } from '../../src/core/model/observation';
 import {
   PROTOCOL_0_2_0,
   PROTOCOL_VERSION,
   type ArchiveReport,
   type PrimaryReport,
   type Report,
-} from '../../src/core/protocol';
-import { decide, RULES } from '../../src/core/decide';
-import { type RuleSection } from '../../src/core/rules/rule';
-import { type DataLoss } from '../../src/core/state';
-import { volumeIdForTerm } from '../../src/core/shared-storage/shared-storage';
-import { unregisterVolume } from '../../src/core/transitions/roles';
-import { type ScheduleSpec, type Spec, type SubscriptionSpec } from '../../src/core/spec/spec';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { type VolumeSpace } from '../../src/core/storage/types';
+} from '../../src/core/model/protocol';
+import { decide, RULES } from '../../src/core/reconcile/decide';
+import { type RuleSection } from '../../src/core/reconcile/rules/rule';
+import { type DataLoss } from '../../src/core/model/state';
+import { volumeIdForTerm } from '../../src/core/swarm/storage/shared-storage';
+import { unregisterVolume } from '../../src/core/reconcile/transitions/roles';
+import {
+  type ScheduleSpec,
+  type Spec,
+  type SubscriptionSpec,
+} from '../../src/core/model/spec/spec';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { type VolumeSpace } from '../../src/core/model/types/storage';
 import {
   afterRecord,
   empty,

@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import { wrapText } from '../../src/cli/text/output';
-import { buildAssignment } from '../../src/core/assignment';
-import { buildClusterView } from '../../src/core/build-view';
-import { describeMissingDatabase } from '../../src/core/postgres/declared-messages';
-import { describeDeclaringCluster } from '../../src/core/postgres/declared-record';
-import { type Spec } from '../../src/core/spec/spec';
+import { buildAssignment } from '../../src/core/reconcile/assignment';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { describeMissingDatabase } from '../../src/core/databases/declared-messages';
+import { describeDeclaringCluster } from '../../src/core/databases/declared-record';
+import { type Spec } from '../../src/core/model/spec/spec';
 import { running, spec } from '../support/world';
 
 describe('the message about a missing database', () => {

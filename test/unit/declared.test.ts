@@ -7,9 +7,9 @@ import {
   buildRolePrivilegeStatements,
   buildRoleStatements,
   type ObservedRole,
-} from '../../src/core/postgres/declared';
-import { checkRolesAndDatabases } from '../../src/core/postgres/declared-checks';
-import { type RoleSpec } from '../../src/core/spec/spec';
+} from '../../src/core/databases/declared';
+import { checkRolesAndDatabases } from '../../src/core/databases/declared-checks';
+import { type RoleSpec } from '../../src/core/model/spec/spec';
 
 const ROLE: RoleSpec = {
   name: 'shop',

@@ -2,17 +2,21 @@
 import { expect } from 'chai';
 import { validateDocument } from '../../src/adapters/files/documents';
 import { runCli } from '../../src/cli/main';
-import { buildClusterView } from '../../src/core/build-view';
-import { decide } from '../../src/core/decide';
-import { stateRecordName } from '../../src/core/names';
-import { findChanges } from '../../src/core/notifications/changes';
-import { buildClusterStatus } from '../../src/core/status';
-import { type PrimaryReport } from '../../src/core/protocol';
-import { resolveReplication } from '../../src/core/replication/default-durability';
-import { NO_PACES, reportSlowStandbys, trackPaces } from '../../src/core/replication/slow-standbys';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { type Spec } from '../../src/core/spec/spec';
-import { type ClusterState } from '../../src/core/state';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { decide } from '../../src/core/reconcile/decide';
+import { stateRecordName } from '../../src/core/base/names';
+import { findChanges } from '../../src/core/reporting/notifications/changes';
+import { buildClusterStatus } from '../../src/core/reporting/status';
+import { type PrimaryReport } from '../../src/core/model/protocol';
+import { resolveReplication } from '../../src/core/availability/replication/default-durability';
+import {
+  NO_PACES,
+  reportSlowStandbys,
+  trackPaces,
+} from '../../src/core/availability/replication/slow-standbys';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { type Spec } from '../../src/core/model/spec/spec';
+import { type ClusterState } from '../../src/core/model/state';
 import { acts, portsOf, recordingOutput, running, world } from '../support/cli-ports';
 import { document, server } from '../support/documents';
 import { empty, withState } from '../support/world';

@@ -6,18 +6,18 @@ import { expect } from 'chai';
 import { load } from 'js-yaml';
 import { validateDocument } from '../../src/adapters/files/documents';
 import { runCli } from '../../src/cli/main';
-import { checkFormerDefaults } from '../../src/core/doctor/former-defaults';
-import { specRecordName } from '../../src/core/names';
-import { buildRecoveryClusterFile } from '../../src/core/recovery/contents';
-import { identityRecordName } from '../../src/core/recovery/identity';
-import { parseAllowlists } from '../../src/core/spec/allowlists';
-import { applySpecDefaults } from '../../src/core/spec/defaults';
+import { checkFormerDefaults } from '../../src/core/reporting/doctor/former-defaults';
+import { specRecordName } from '../../src/core/base/names';
+import { buildRecoveryClusterFile } from '../../src/core/availability/recovery-files/contents';
+import { identityRecordName } from '../../src/core/availability/recovery-files/identity';
+import { parseAllowlists } from '../../src/core/reconcile/cluster-file/allowlists';
+import { applySpecDefaults } from '../../src/core/reconcile/cluster-file/defaults';
 import {
   listCurrentDefaultLines,
   listFormerDefaults,
   readClusterFile,
-} from '../../src/core/spec/former-defaults';
-import { type Spec, type SpecRecord } from '../../src/core/spec/spec';
+} from '../../src/core/model/spec/former-defaults';
+import { type Spec, type SpecRecord } from '../../src/core/model/spec/spec';
 import { validateSubmittedDocument } from '../../src/operator/validate-spec';
 import { portsOf, recordingOutput, running, world, type World } from '../support/cli-ports';
 import { document, server, withDirectAccess } from '../support/documents';

@@ -1,5 +1,8 @@
 import { expect } from 'chai';
-import { formatParameterValue, applySpecDefaults } from '../../src/core/spec/defaults';
+import {
+  formatParameterValue,
+  applySpecDefaults,
+} from '../../src/core/reconcile/cluster-file/defaults';
 import { document, server, withPostgres } from '../support/documents';
 
 describe('defaults', () => {

@@ -3,21 +3,24 @@
  * accounts for the delay. The tests compare three-server clusters with and without a delayed pg3.
  */
 import { expect } from 'chai';
-import { buildAssignment } from '../../src/core/assignment';
-import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
-import { initialLeaseContract, desiredLeaseContract } from '../../src/core/failover/contract';
-import { decide } from '../../src/core/decide';
+import { buildAssignment } from '../../src/core/reconcile/assignment';
+import { evaluateFailoverCandidates } from '../../src/core/availability/failover/candidates';
+import {
+  initialLeaseContract,
+  desiredLeaseContract,
+} from '../../src/core/availability/failover/contract';
+import { decide } from '../../src/core/reconcile/decide';
 import {
   type StandbyReport,
   type StreamingStandby,
   type AssignedTask,
-} from '../../src/core/protocol';
-import { findSwitchoverBlocker } from '../../src/core/failover/switchover-blocker';
-import { syncStateForNewPrimary } from '../../src/core/replication/sync-candidates';
-import { type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { type DelayedStandbySpec, type Spec } from '../../src/core/spec/spec';
-import { buildClusterStatus } from '../../src/core/status';
+} from '../../src/core/model/protocol';
+import { findSwitchoverBlocker } from '../../src/core/availability/failover/switchover-blocker';
+import { syncStateForNewPrimary } from '../../src/core/availability/replication/sync-candidates';
+import { type ClusterSnapshot, type ClusterView } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { type DelayedStandbySpec, type Spec } from '../../src/core/model/spec/spec';
+import { buildClusterStatus } from '../../src/core/reporting/status';
 import { NOW_MS, running, spec, withDurability, withReport, withState } from '../support/world';
 
 const HOUR_MS = 3_600_000;

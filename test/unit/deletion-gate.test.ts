@@ -8,21 +8,24 @@ import fc from '../support/properties';
 import {
   mergeSegmentInventories,
   subtractSegmentInventory,
-} from '../../src/core/archive/inventory';
-import { summarizeBackup } from '../../src/core/backup/backup';
-import { nextBackupId } from '../../src/core/backup/names';
-import { type OffSiteRetentionSpec } from '../../src/core/remote/types';
+} from '../../src/core/backups/archive/inventory';
+import { summarizeBackup } from '../../src/core/backups/backup';
+import { nextBackupId } from '../../src/core/backups/names';
+import { type OffSiteRetentionSpec } from '../../src/core/model/types/off-site';
 import {
   advanceClockHistory,
   type ClockReading,
   describeClockDisagreement,
-} from '../../src/core/retention/clocks';
-import { mergeOffSiteRetention, listStoredTierBackups } from '../../src/core/retention/off-site';
-import { DAY_MS } from '../../src/core/retention/tiers';
-import { type RetentionSpec } from '../../src/core/spec/spec';
+} from '../../src/core/backups/retention/clocks';
+import {
+  mergeOffSiteRetention,
+  listStoredTierBackups,
+} from '../../src/core/backups/retention/off-site';
+import { DAY_MS } from '../../src/core/backups/retention/tiers';
+import { type RetentionSpec } from '../../src/core/model/spec/spec';
 import { Copy, type Taken } from '../support/retained-copy';
 import { HOUR_MS, position } from './archive-world';
-import { ruleOnEarlierArchive } from '../../src/core/retention/gate';
+import { ruleOnEarlierArchive } from '../../src/core/backups/retention/gate';
 import { ClockWatch } from '../../src/instance/retention/clock-watch';
 
 const START_MS = Date.parse('2024-01-20T01:10:00Z');

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { buildDesiredSwarmObjects } from '../../src/core/swarm/desired';
+import { buildDesiredSwarmObjects } from '../../src/core/swarm/services/desired';
 import { serviceSpec, spec, surroundings } from '../support/swarm-objects';
 
 describe('desired objects', () => {

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import { diffServiceSpec } from '../../src/core/swarm/diff';
-import { type DesiredServiceSpec } from '../../src/core/steps';
+import { diffServiceSpec } from '../../src/core/swarm/services/diff';
+import { type DesiredServiceSpec } from '../../src/core/model/steps';
 import { serviceSpec } from '../support/swarm-objects';
 
 /** Maps paths in the observed service to new values. An undefined value removes the field. */

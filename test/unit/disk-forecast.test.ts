@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { classifyVolumeSpace } from '../../src/core/disk-space';
+import { classifyVolumeSpace } from '../../src/core/model/disk-space';
 import { GrowthRateEstimator } from '../../src/instance/volume/growth-rate';
 
 const MB = 1024 ** 2;

@@ -3,8 +3,8 @@ import {
   describeVolumeSpace,
   freeSpaceThresholds,
   classifyVolumeSpace,
-} from '../../src/core/disk-space';
-import { type DiskSpaceLevel } from '../../src/core/storage/types';
+} from '../../src/core/model/disk-space';
+import { type DiskSpaceLevel } from '../../src/core/model/types/storage';
 
 const MB = 1024 ** 2;
 const GB = 1024 ** 3;

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
-import { buildClusterView } from '../../src/core/build-view';
-import { decide } from '../../src/core/decide';
-import { findOffSiteProblem } from '../../src/core/remote/status';
-import { chooseOffSiteUploader } from '../../src/core/remote/uploader';
-import { parseMountLayout, type MountLayout } from '../../src/core/storage/mount-table';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { decide } from '../../src/core/reconcile/decide';
+import { findOffSiteProblem } from '../../src/core/backups/off-site/status';
+import { chooseOffSiteUploader } from '../../src/core/backups/off-site/uploader';
+import { parseMountLayout, type MountLayout } from '../../src/core/swarm/storage/mount-table';
 import { running, spec, withReport } from '../support/world';
 
 const layoutOf = (data: string, offSite: string): MountLayout =>

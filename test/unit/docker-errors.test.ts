@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { classifyDockerError } from '../../src/adapters/swarm/errors';
-import { type ErrorKind } from '../../src/core/errors';
+import { type ErrorKind } from '../../src/core/base/errors';
 
 interface Row {
   readonly thrown: object;

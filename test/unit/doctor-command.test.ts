@@ -5,7 +5,7 @@ import { expect } from 'chai';
 import { estimateClockSkewMs } from '../../src/adapters/swarm/diagnostics';
 import { Docker } from '../../src/adapters/swarm/docker';
 import { runCli } from '../../src/cli/main';
-import { type DoctorFinding } from '../../src/core/doctor/finding';
+import { type DoctorFinding } from '../../src/core/model/doctor-finding';
 import { portsOf, recordingOutput, running, world } from '../support/cli-ports';
 import { spec } from '../support/world';
 

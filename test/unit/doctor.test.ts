@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { runDoctorChecks } from '../../src/core/doctor/diagnose';
+import { runDoctorChecks } from '../../src/core/reporting/doctor/diagnose';
 import {
   type DiagnosticData,
   type ContainerDiagnostics,
@@ -9,7 +9,7 @@ import {
   type NodeDiagnostics,
   type ServiceDiagnostics,
   type TaskDiagnostics,
-} from '../../src/core/doctor/diagnostics';
+} from '../../src/core/reporting/doctor/diagnostics';
 import { spec } from '../support/swarm-objects';
 
 const engine: EngineDiagnostics = {

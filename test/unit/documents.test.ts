@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { parseDocument, readDocument, validateDocument } from '../../src/adapters/files/documents';
-import { hasErrors, type ValidationFinding } from '../../src/core/spec/findings';
-import { findClosestMatch } from '../../src/core/spec/suggestions';
+import { hasErrors, type ValidationFinding } from '../../src/core/model/spec/findings';
+import { findClosestMatch } from '../../src/core/base/suggestions';
 
 const HEAD = 'apiVersion: pgswarm.dev/v1\nkind: PostgresCluster\nmetadata: { name: orders }\n';
 const SPEC = `spec:

@@ -20,7 +20,7 @@ import { expect } from 'chai';
 import { createLogger } from 'winston';
 import { PeerClient } from '../../src/adapters/control/peer-client';
 import { createPeerServer } from '../../src/adapters/control/peer-server';
-import { type Backup, type BackupSummary } from '../../src/core/backup/types';
+import { type Backup, type BackupSummary } from '../../src/core/model/types/backup';
 import { type WalArchiveReader } from '../../src/instance/archive/archive';
 import { BackupCatalogue } from '../../src/instance/backup/catalogue';
 import { listFilesWithChecksums } from '../../src/instance/backup/list-files';

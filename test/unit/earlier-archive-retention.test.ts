@@ -1,10 +1,10 @@
 import { expect } from 'chai';
-import { findAssignment } from '../../src/core/assignment';
-import { selectReportedBackups } from '../../src/core/backup/backup';
-import { buildClusterView } from '../../src/core/build-view';
-import { countUnreportedBackups } from '../../src/core/major-upgrade/expiry';
-import { forecastDeletions } from '../../src/core/retention/forecast';
-import { type ClusterSnapshot } from '../../src/core/situation';
+import { findAssignment } from '../../src/core/reconcile/assignment';
+import { selectReportedBackups } from '../../src/core/backups/backup';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { countUnreportedBackups } from '../../src/core/backups/earlier-systems/expiry';
+import { forecastDeletions } from '../../src/core/reporting/retention-forecast';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
 import { BACKUP, healthy } from '../support/healthy';
 import { withReport, withSpec, withState } from '../support/world';
 

@@ -1,17 +1,17 @@
 /** Checks the facts that determine failover eligibility, and how often they are stored. */
 import { expect } from 'chai';
-import { findAssignment } from '../../src/core/assignment';
-import { decide } from '../../src/core/decide';
-import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
-import { advancePrimaryPosition } from '../../src/core/memory/primary-position';
+import { findAssignment } from '../../src/core/reconcile/assignment';
+import { decide } from '../../src/core/reconcile/decide';
+import { evaluateFailoverCandidates } from '../../src/core/availability/failover/candidates';
+import { advancePrimaryPosition } from '../../src/core/reconcile/leader-memory/primary-position';
 import { formatLsn, type Lsn } from '../../src/core/postgres/lsn';
-import { type PrimaryReport, type Report, type StandbyReport } from '../../src/core/protocol';
-import { type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
+import { type PrimaryReport, type Report, type StandbyReport } from '../../src/core/model/protocol';
+import { type ClusterSnapshot, type ClusterView } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
 import { ReplayTimelineTracker } from '../../src/instance/postgres/replay-timeline';
 import { type Log } from '../../src/adapters/log';
 import { afterRecord, running, spec, stoppedReport, withReport, withState } from '../support/world';
-import { type PrimaryPosition } from '../../src/core/state';
+import { type PrimaryPosition } from '../../src/core/model/state';
 
 const pair = running({
   failover: { ...spec().failover, mode: 'automatic' },

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
-import { buildAssignment } from '../../src/core/assignment';
-import { type StandbyReport } from '../../src/core/protocol';
-import { buildClusterView } from '../../src/core/build-view';
-import { type ClusterState } from '../../src/core/state';
-import { endRestore } from '../../src/core/transitions/restore';
+import { buildAssignment } from '../../src/core/reconcile/assignment';
+import { type StandbyReport } from '../../src/core/model/protocol';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { type ClusterState } from '../../src/core/model/state';
+import { endRestore } from '../../src/core/reconcile/transitions/restore';
 import { buildRouteReport } from '../../src/instance/endpoint-report';
 import { running } from '../support/world';
 

@@ -1,5 +1,9 @@
 import { expect } from 'chai';
-import { rebalance, type DatabaseLimits, type DatabaseUsage } from '../../src/core/endpoint/budget';
+import {
+  rebalance,
+  type DatabaseLimits,
+  type DatabaseUsage,
+} from '../../src/core/swarm/endpoint/budget';
 import fc from '../support/properties';
 
 const NAMES = ['a', 'b', 'c', 'd'];

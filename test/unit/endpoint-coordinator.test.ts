@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { spy } from 'sinon';
 import { createLogger, type Logger } from 'winston';
 import { EndpointCoordinator } from '../../src/instance/endpoint-coordinator';
-import { type ServerRoutingReport } from '../../src/core/endpoint/route';
+import { type ServerRoutingReport } from '../../src/core/swarm/endpoint/route';
 import { failureOf } from '../support/failure';
 
 const REPORT: ServerRoutingReport = {

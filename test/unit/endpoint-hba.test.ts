@@ -1,7 +1,7 @@
 import { BlockList } from 'node:net';
 import { expect } from 'chai';
-import { translateHbaForPgBouncer } from '../../src/core/endpoint/hba';
-import { normalizeAddressRange } from '../../src/core/postgres/hba-address';
+import { translateHbaForPgBouncer } from '../../src/core/swarm/endpoint/hba';
+import { normalizeAddressRange } from '../../src/core/databases/access/hba-address';
 import fc from '../support/properties';
 
 describe('hba lines translated for PgBouncer', () => {

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import sinon from 'sinon';
 import { createLogger } from 'winston';
-import { type EndpointRoute } from '../../src/core/endpoint/route';
+import { type EndpointRoute } from '../../src/core/swarm/endpoint/route';
 import { PathProbe } from '../../src/endpoint/path-probe';
 
 const OPEN = {

@@ -1,15 +1,15 @@
 /** The decisions behind `pooling: none`. */
 import { expect } from 'chai';
-import { buildAssignment } from '../../src/core/assignment';
-import { decide } from '../../src/core/decide';
-import { checkEndpointSpec } from '../../src/core/endpoint/checks';
-import { hasSlots, isSupportedHaproxy, SLOT_COUNT } from '../../src/core/endpoint/haproxy';
-import { deriveProxyAccess } from '../../src/core/endpoint/proxy-access';
-import { renderHba } from '../../src/core/postgres/hba-file';
-import { type Assignment } from '../../src/core/protocol';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { type EndpointSpec } from '../../src/core/spec/spec';
+import { buildAssignment } from '../../src/core/reconcile/assignment';
+import { decide } from '../../src/core/reconcile/decide';
+import { checkEndpointSpec } from '../../src/core/swarm/endpoint/checks';
+import { hasSlots, isSupportedHaproxy, SLOT_COUNT } from '../../src/core/swarm/endpoint/haproxy';
+import { deriveProxyAccess } from '../../src/core/swarm/endpoint/proxy-access';
+import { renderHba } from '../../src/core/databases/access/hba-file';
+import { type Assignment } from '../../src/core/model/protocol';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { type EndpointSpec } from '../../src/core/model/spec/spec';
 import { createProxyReporter } from '../../src/instance/endpoint-report';
 import { round, running, settle, spec, withReport, withSpec } from '../support/world';
 

@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { restore, stub } from 'sinon';
 import { createLogger } from 'winston';
 
-import { type EndpointRoute } from '../../src/core/endpoint/route';
+import { type EndpointRoute } from '../../src/core/swarm/endpoint/route';
 import { RouteApplier } from '../../src/endpoint/route-applier';
 
 const held = (because: string): EndpointRoute => ({ kind: 'held', because });

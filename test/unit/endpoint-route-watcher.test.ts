@@ -2,7 +2,7 @@ import { Resolver } from 'node:dns/promises';
 import { expect } from 'chai';
 import { restore, stub } from 'sinon';
 import { type SignedHttpClient } from '../../src/adapters/control/signed-client';
-import { type EndpointAnnouncement } from '../../src/core/endpoint/status';
+import { type EndpointAnnouncement } from '../../src/core/swarm/endpoint/status';
 import { RouteWatcher } from '../../src/endpoint/route-watcher';
 
 describe("an endpoint whose server has vanished from Swarm's DNS", () => {

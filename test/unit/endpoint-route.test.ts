@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import { REPLAY_PAUSED } from '../../src/core/replication/paused-replay';
-import { chooseRoute, type ServerRoutingReport } from '../../src/core/endpoint/route';
-import { type PostgresReport } from '../../src/core/protocol';
+import { REPLAY_PAUSED } from '../../src/core/availability/replication/paused-replay';
+import { chooseRoute, type ServerRoutingReport } from '../../src/core/swarm/endpoint/route';
+import { type PostgresReport } from '../../src/core/model/protocol';
 import { createStalenessTracker } from '../../src/instance/endpoint-report';
 
 const report = (

@@ -3,12 +3,12 @@
  * servers.
  */
 import { expect } from 'chai';
-import { decide, RULES } from '../../src/core/decide';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { buildClusterStatus, findUnmetRequiredCondition } from '../../src/core/status';
-import { type EndpointSpec } from '../../src/core/spec/spec';
-import { type DesiredServiceSpec } from '../../src/core/steps';
+import { decide, RULES } from '../../src/core/reconcile/decide';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { buildClusterStatus, findUnmetRequiredCondition } from '../../src/core/reporting/status';
+import { type EndpointSpec } from '../../src/core/model/spec/spec';
+import { type DesiredServiceSpec } from '../../src/core/model/steps';
 import { round, running, settle, withReport, withSpec, withSwarm } from '../support/world';
 
 const endpoint: EndpointSpec = {

@@ -1,12 +1,15 @@
 import { expect } from 'chai';
-import { renderPgBouncerConfig, parsePgBouncerVersion } from '../../src/core/endpoint/pgbouncer';
-import { type ServerRoutingReport } from '../../src/core/endpoint/route';
-import { buildEndpointSettings } from '../../src/core/endpoint/settings';
-import { renderHba } from '../../src/core/postgres/hba-file';
-import { applySpecDefaults } from '../../src/core/spec/defaults';
-import { type PostgresCluster } from '../../src/core/spec/generated';
-import { checkSpec } from '../../src/core/spec/checks';
-import { type Spec } from '../../src/core/spec/spec';
+import {
+  renderPgBouncerConfig,
+  parsePgBouncerVersion,
+} from '../../src/core/swarm/endpoint/pgbouncer';
+import { type ServerRoutingReport } from '../../src/core/swarm/endpoint/route';
+import { buildEndpointSettings } from '../../src/core/swarm/endpoint/settings';
+import { renderHba } from '../../src/core/databases/access/hba-file';
+import { applySpecDefaults } from '../../src/core/reconcile/cluster-file/defaults';
+import { type PostgresCluster } from '../../src/core/model/spec/generated';
+import { checkSpec } from '../../src/core/reconcile/cluster-file/checks';
+import { type Spec } from '../../src/core/model/spec/spec';
 import { running } from '../support/world';
 import { withDirectAccess } from '../support/documents';
 

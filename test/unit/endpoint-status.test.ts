@@ -3,20 +3,20 @@ import { expect } from 'chai';
 import { restore, stub } from 'sinon';
 import { createLogger } from 'winston';
 import { parseEndpointAnnouncement } from '../../src/adapters/control/endpoint-announcement';
-import { collectWarnings } from '../../src/core/conditions/warnings';
-import { decide } from '../../src/core/decide';
+import { collectWarnings } from '../../src/core/reporting/conditions/warnings';
+import { decide } from '../../src/core/reconcile/decide';
 import {
   keepOneServer,
   type EndpointRoute,
   type ServerRoutingReport,
-} from '../../src/core/endpoint/route';
-import { hasUnsafeTransactionPooling } from '../../src/core/endpoint/pgbouncer';
-import { type EndpointAnnouncement } from '../../src/core/endpoint/status';
-import { type EndpointStatus } from '../../src/core/endpoint/types';
-import { collectClusterSamples } from '../../src/core/metrics/cluster';
-import { buildClusterView } from '../../src/core/build-view';
-import { type Spec } from '../../src/core/spec/spec';
-import { buildClusterStatus, type ClusterStatus } from '../../src/core/status';
+} from '../../src/core/swarm/endpoint/route';
+import { hasUnsafeTransactionPooling } from '../../src/core/swarm/endpoint/pgbouncer';
+import { type EndpointAnnouncement } from '../../src/core/swarm/endpoint/status';
+import { type EndpointStatus } from '../../src/core/model/types/endpoint';
+import { collectClusterSamples } from '../../src/core/reporting/metrics/cluster';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { type Spec } from '../../src/core/model/spec/spec';
+import { buildClusterStatus, type ClusterStatus } from '../../src/core/reporting/status';
 import { StatusMonitor } from '../../src/endpoint/status-monitor';
 import { EndpointCoordinator } from '../../src/instance/endpoint-coordinator';
 import { running, spec, withReport, withSpec } from '../support/world';

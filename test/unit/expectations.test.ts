@@ -4,10 +4,10 @@ import { expect } from 'chai';
 import {
   computeReliabilityEstimates,
   type FailureScenario,
-} from '../../src/core/spec/expectations';
-import { type ServerSpec, type Spec } from '../../src/core/spec/spec';
+} from '../../src/core/reporting/what-if/expectations';
+import { type ServerSpec, type Spec } from '../../src/core/model/spec/spec';
 import { spec } from '../support/world';
-import { estimateLeaderLossDowntime } from '../../src/core/what-if/leader-loss';
+import { estimateLeaderLossDowntime } from '../../src/core/reporting/what-if/leader-loss';
 
 const GIGABYTE = 1024 ** 3;
 const SYNCHRONOUS = {

@@ -3,29 +3,32 @@
  * eligible standby. Each case modifies a healthy three-server cluster and names the rule that must
  * decide.
  */
-import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
-import { recordRestoreRequest } from '../../src/core/transitions/restore';
+import { DRILL_RECOVERY_TARGET } from '../../src/core/backups/restore/scratch-restore';
+import { recordRestoreRequest } from '../../src/core/reconcile/transitions/restore';
 import { expect } from 'chai';
 import { explainQueryFailure } from '../../src/adapters/postgres/failures';
-import { CATALOG_LOCKED } from '../../src/core/activity/logins';
-import { buildAssignment } from '../../src/core/assignment';
+import { CATALOG_LOCKED } from '../../src/core/databases/activity/logins';
+import { buildAssignment } from '../../src/core/reconcile/assignment';
 import { describeExpectedDataLoss } from '../../src/cli/text/expected-loss';
-import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
-import { findPrimaryPositionToStore } from '../../src/core/failover/primary-position';
-import { measureReplayLag } from '../../src/core/failover/switchover-blocker';
-import { isReplayPending } from '../../src/core/major-upgrade/linking';
-import { assignedLeaseContract, desiredLeaseContract } from '../../src/core/failover/contract';
-import { decide, RULES } from '../../src/core/decide';
-import { type LeaseGrant, type ObservedTask } from '../../src/core/observation';
+import { evaluateFailoverCandidates } from '../../src/core/availability/failover/candidates';
+import { findPrimaryPositionToStore } from '../../src/core/availability/failover/primary-position';
+import { measureReplayLag } from '../../src/core/availability/failover/switchover-blocker';
+import { isReplayPending } from '../../src/core/migration/major-upgrade/linking';
+import {
+  assignedLeaseContract,
+  desiredLeaseContract,
+} from '../../src/core/availability/failover/contract';
+import { decide, RULES } from '../../src/core/reconcile/decide';
+import { type LeaseGrant, type ObservedTask } from '../../src/core/model/observation';
 import {
   type PostgresInterruption,
   type ServerProblem,
   type Report,
-} from '../../src/core/protocol';
-import { type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { type ClusterState, type PromotionRequest } from '../../src/core/state';
-import { type VolumeSpace } from '../../src/core/storage/types';
+} from '../../src/core/model/protocol';
+import { type ClusterSnapshot, type ClusterView } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { type ClusterState, type PromotionRequest } from '../../src/core/model/state';
+import { type VolumeSpace } from '../../src/core/model/types/storage';
 import {
   afterRecord,
   NOW_MS,
@@ -38,7 +41,7 @@ import {
   withState,
   withSwarm,
 } from '../support/world';
-import { describeForcedPromotion } from '../../src/core/failover/forced-promotion';
+import { describeForcedPromotion } from '../../src/core/availability/failover/forced-promotion';
 
 const automatic = {
   failover: { ...spec().failover, mode: 'automatic' },

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { expect } from 'chai';
 import sinon from 'sinon';
-import { FileSystemStore } from '../../src/adapters/remote/file-system-store';
+import { FileSystemStore } from '../../src/adapters/stores/file-system-store';
 import { failureOf } from '../support/failure';
 
 const DATA = Buffer.from('data');

@@ -6,9 +6,9 @@ import {
   unsupportedFormatReason,
   stripFormatVersion,
   withFormatVersion,
-} from '../../src/core/format-version';
-import { parseBackupMetadata } from '../../src/core/backup/backup-json';
-import { validateBackupFileList } from '../../src/core/backup/file-list';
+} from '../../src/core/base/format-version';
+import { parseBackupMetadata } from '../../src/core/backups/backup-json';
+import { validateBackupFileList } from '../../src/core/backups/file-list';
 
 const LATER = { formatVersion: FORMAT_VERSION + 1 };
 

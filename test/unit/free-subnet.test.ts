@@ -1,14 +1,14 @@
 import { expect } from 'chai';
-import { checkSpec } from '../../src/core/spec/checks';
-import { type ExistingCluster } from '../../src/core/spec/existing-clusters';
-import { decide } from '../../src/core/decide';
+import { checkSpec } from '../../src/core/reconcile/cluster-file/checks';
+import { type ExistingCluster } from '../../src/core/model/spec/existing-clusters';
+import { decide } from '../../src/core/reconcile/decide';
 import {
   findFreeSubnet,
   EMPTY_VALIDATION_CONTEXT,
   chooseClusterSubnet,
   listUsedSubnets,
-} from '../../src/core/spec/free-subnet';
-import { type ObservedNetwork } from '../../src/core/observation';
+} from '../../src/core/reconcile/cluster-file/free-subnet';
+import { type ObservedNetwork } from '../../src/core/model/observation';
 import { document } from '../support/documents';
 import { node } from '../support/swarm-objects';
 import { empty, running, settle, withSwarm } from '../support/world';

@@ -5,8 +5,8 @@ import {
   type BranchHead,
   type ClusterGitState,
   type GitSyncAction,
-} from '../../src/core/git/follow';
-import { type AppliedGitRevision } from '../../src/core/spec/spec';
+} from '../../src/core/reconcile/git/follow';
+import { type AppliedGitRevision } from '../../src/core/model/spec/spec';
 
 const at = (minute: number): string => `2026-01-01T00:${String(minute).padStart(2, '0')}:00.000Z`;
 const commit = (id: string, minute: number): BranchHead['commit'] => ({

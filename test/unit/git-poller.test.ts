@@ -3,7 +3,7 @@ import { createLogger } from 'winston';
 import { GitPoller, pollDelayMs, type GitPollerPorts } from '../../src/operator/git/poller';
 import { type GitSyncResult } from '../../src/operator/git/sync';
 import { stub } from 'sinon';
-import { type SpecSource } from '../../src/core/spec/spec';
+import { type SpecSource } from '../../src/core/model/spec/spec';
 import { running, spec } from '../support/world';
 
 const ROUND = { commit: { id: 'a'.repeat(40) }, fileOutcomes: [], files: [], records: [] };

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { type ParsedGitFile } from '../../src/adapters/git/files';
-import { OperatingError } from '../../src/core/errors';
-import { type Spec, type Commit } from '../../src/core/spec/spec';
+import { OperatingError } from '../../src/core/base/errors';
+import { type Spec, type Commit } from '../../src/core/model/spec/spec';
 import {
   summarizeUnmatchedFiles,
   syncRepository,

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { isSshRepository, parseGitSettings } from '../../src/core/git/settings';
+import { isSshRepository, parseGitSettings } from '../../src/core/swarm/installation/git-settings';
 
 const parse = (
   environment: Readonly<Record<string, string>>,

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { parseCommit } from '../../src/core/git/source';
+import { parseCommit } from '../../src/core/reconcile/git/source';
 
 const parse = (author: string, at: string, subject: string): ReturnType<typeof parseCommit> =>
   parseCommit(`${'a'.repeat(40)}\0${author}\0${at}\0${subject}\n`);

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { createLogger } from 'winston';
-import { type Report } from '../../src/core/protocol';
-import { type ClusterSnapshot } from '../../src/core/situation';
+import { type Report } from '../../src/core/model/protocol';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
 import { assignmentDigest, HeartbeatHandler } from '../../src/operator/cluster/heartbeat-handler';
 import { ClusterObservationTracker } from '../../src/operator/cluster/memory';
 import { DecisionRecorder } from '../../src/operator/cluster/recorder';

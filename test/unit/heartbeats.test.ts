@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { createLogger } from 'winston';
 import { type ControlResponse } from '../../src/adapters/control/client';
-import { type Assignment, type Report } from '../../src/core/protocol';
+import { type Assignment, type Report } from '../../src/core/model/protocol';
 import { HeartbeatSender } from '../../src/instance/lease/heartbeats';
 
 const IDENTITY = { cluster: 'orders', server: 'pg2', bootId: 'b', node: 'n2' } as never;

@@ -1,15 +1,15 @@
 /** A restored copy runs subscriptions and scheduled jobs only if it replaces the original. */
 import { expect } from 'chai';
-import { findAssignment } from '../../src/core/assignment';
-import { buildClusterView } from '../../src/core/build-view';
-import { collectWarnings } from '../../src/core/conditions/warnings';
-import { clusterIdentity } from '../../src/core/recovery/identity';
-import { buildBootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
-import { withCopyHold } from '../../src/core/restore/held-copy';
-import { renderScratchServerSettings } from '../../src/core/restore/scratch-settings';
-import { withLatestRecoveryTarget } from '../../src/core/restore/target';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { type Spec } from '../../src/core/spec/spec';
+import { findAssignment } from '../../src/core/reconcile/assignment';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { collectWarnings } from '../../src/core/reporting/conditions/warnings';
+import { clusterIdentity } from '../../src/core/availability/recovery-files/identity';
+import { buildBootstrapRestoreConfig } from '../../src/core/backups/restore/bootstrap';
+import { withCopyHold } from '../../src/core/backups/restore/held-copy';
+import { renderScratchServerSettings } from '../../src/core/backups/restore/scratch-settings';
+import { withLatestRecoveryTarget } from '../../src/core/backups/restore/target';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { type Spec } from '../../src/core/model/spec/spec';
 import { running, settle, spec, withReport, withSpec } from '../support/world';
 
 const restore = buildBootstrapRestoreConfig({ volume: 'source', target: { latest: true } });

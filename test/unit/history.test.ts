@@ -21,14 +21,14 @@ import { expect } from 'chai';
 import { useFakeTimers } from 'sinon';
 import { createLogger } from 'winston';
 import { runCli } from '../../src/cli/main';
-import { decide } from '../../src/core/decide';
+import { decide } from '../../src/core/reconcile/decide';
 import {
   describeServerStates,
   mergeHistories,
   describeSpecSource,
   type HistoryEntry,
-} from '../../src/core/history';
-import { buildClusterView } from '../../src/core/build-view';
+} from '../../src/core/reconcile/history';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
 import { ClusterHistory } from '../../src/operator/cluster/history';
 import { FileEventJournal } from '../../src/operator/journal';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';

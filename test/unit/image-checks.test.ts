@@ -1,17 +1,20 @@
 import { expect } from 'chai';
-import { acceptCollationChange } from '../../src/core/transitions/maintenance';
-import { buildClusterView } from '../../src/core/build-view';
+import { acceptCollationChange } from '../../src/core/reconcile/transitions/maintenance';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
 import { runCli } from '../../src/cli/main';
-import { serviceName, stateRecordName } from '../../src/core/names';
-import { type ClusterState } from '../../src/core/state';
+import { serviceName, stateRecordName } from '../../src/core/base/names';
+import { type ClusterState } from '../../src/core/model/state';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
-import { isAwaitingImage } from '../../src/core/swarm/image-checks';
-import { decide, type Decision } from '../../src/core/decide';
-import { planReconciliation } from '../../src/core/forecast';
-import { type ObservedImageCheck } from '../../src/core/observation';
-import { type ClusterSnapshot } from '../../src/core/situation';
+import { isAwaitingImage } from '../../src/core/swarm/services/image-checks';
+import { decide, type Decision } from '../../src/core/reconcile/decide';
+import { planReconciliation } from '../../src/core/reconcile/plan/forecast';
+import { type ObservedImageCheck } from '../../src/core/model/observation';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
 import { round, running, withoutContents, withReport, withSpec, withSwarm } from '../support/world';
-import { buildFileCheck, describeMissingFile } from '../../src/core/swarm/image-requirements';
+import {
+  buildFileCheck,
+  describeMissingFile,
+} from '../../src/core/swarm/services/image-requirements';
 import { spawnSync } from 'node:child_process';
 
 const SERVER = '/usr/lib/postgresql/17/bin/postgres';

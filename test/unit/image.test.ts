@@ -1,11 +1,11 @@
 /** Upgrading the operator must not restart any server. Servers adopt the new image on request. */
 import { expect } from 'chai';
-import { decide } from '../../src/core/decide';
-import { isInUpdateWindow, isSameImage } from '../../src/core/swarm/image';
-import { buildClusterStatus } from '../../src/core/status';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { recordLeaderTakeover } from '../../src/core/transitions/roles';
+import { decide } from '../../src/core/reconcile/decide';
+import { isInUpdateWindow, isSameImage } from '../../src/core/swarm/services/image';
+import { buildClusterStatus } from '../../src/core/reporting/status';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { recordLeaderTakeover } from '../../src/core/reconcile/transitions/roles';
 import { running, settle, withReport, withSpec, withState, withSwarm } from '../support/world';
 
 const NEWER = 'registry.example.com/pgswarm:2';

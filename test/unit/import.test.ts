@@ -1,31 +1,31 @@
 import { expect } from 'chai';
-import { buildAssignment } from '../../src/core/assignment';
-import { collectWarnings } from '../../src/core/conditions/warnings';
-import { decide } from '../../src/core/decide';
-import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
-import { buildCreateDatabaseStatement } from '../../src/core/import/database-statements';
-import { findCopyObstacles, findVersionObstacle } from '../../src/core/import/obstacles';
-import { buildImportedRoleStatements } from '../../src/core/import/role-statements';
+import { buildAssignment } from '../../src/core/reconcile/assignment';
+import { collectWarnings } from '../../src/core/reporting/conditions/warnings';
+import { decide } from '../../src/core/reconcile/decide';
+import { evaluateFailoverCandidates } from '../../src/core/availability/failover/candidates';
+import { buildCreateDatabaseStatement } from '../../src/core/migration/import/database-statements';
+import { findCopyObstacles, findVersionObstacle } from '../../src/core/migration/import/obstacles';
+import { buildImportedRoleStatements } from '../../src/core/migration/import/role-statements';
 import {
   type InspectedSource,
   type SourceDatabase,
   type SourceRole,
-} from '../../src/core/import/source';
-import { parseSourceAddress } from '../../src/core/import/source-address';
-import { buildImportStatus, describeClosedImport } from '../../src/core/import/status';
-import { setImportPhase } from '../../src/core/import/task';
-import { type ImportReport, type ImportTask } from '../../src/core/import/types';
-import { admitMd5Passwords } from '../../src/core/postgres/hba-file';
-import { type Assignment } from '../../src/core/protocol';
-import { isRecoverySourceMissing } from '../../src/core/recovery/identity';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { buildClusterStatus } from '../../src/core/status';
-import { type RoleChange } from '../../src/core/state';
-import { diffServiceSpec } from '../../src/core/swarm/diff';
-import { findServiceDrifts } from '../../src/core/swarm/drift';
-import { mergeUserSettings } from '../../src/core/swarm/user-settings';
-import { finishRoleChange } from '../../src/core/transitions/roles';
+} from '../../src/core/migration/import/source';
+import { parseSourceAddress } from '../../src/core/migration/import/source-address';
+import { buildImportStatus, describeClosedImport } from '../../src/core/migration/import/status';
+import { setImportPhase } from '../../src/core/model/import-task';
+import { type ImportReport, type ImportTask } from '../../src/core/model/types/import';
+import { admitMd5Passwords } from '../../src/core/databases/access/hba-file';
+import { type Assignment } from '../../src/core/model/protocol';
+import { isRecoverySourceMissing } from '../../src/core/availability/recovery-files/identity';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { buildClusterStatus } from '../../src/core/reporting/status';
+import { type RoleChange } from '../../src/core/model/state';
+import { diffServiceSpec } from '../../src/core/swarm/services/diff';
+import { findServiceDrifts } from '../../src/core/swarm/services/drift';
+import { mergeUserSettings } from '../../src/core/swarm/services/user-settings';
+import { finishRoleChange } from '../../src/core/reconcile/transitions/roles';
 import { createClosureTracker } from '../../src/instance/endpoint-report';
 import {
   afterRecord,

@@ -1,12 +1,12 @@
 /** Which subscriptions a restored cluster disables, and what it tells the user about them. */
 import { expect } from 'chai';
-import { collectWarnings } from '../../src/core/conditions/warnings';
-import { type ObservedSubscription } from '../../src/core/postgres/subscriptions';
+import { collectWarnings } from '../../src/core/reporting/conditions/warnings';
+import { type ObservedSubscription } from '../../src/core/databases/subscriptions';
 import {
   isDisabledByRestore,
   listDisabledSubscriptions,
-} from '../../src/core/restore/inherited-subscriptions';
-import { buildClusterView } from '../../src/core/build-view';
+} from '../../src/core/backups/restore/inherited-subscriptions';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
 import { running, withReport } from '../support/world';
 
 const SEEN: ObservedSubscription = {

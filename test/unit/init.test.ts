@@ -3,16 +3,16 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { parseDocument, validateDocument } from '../../src/adapters/files/documents';
 import { runCli } from '../../src/cli/main';
-import { type NodeDiagnostics } from '../../src/core/doctor/diagnostics';
-import { renderClusterFile } from '../../src/core/init/cluster-file';
+import { type NodeDiagnostics } from '../../src/core/reporting/doctor/diagnostics';
+import { renderClusterFile } from '../../src/core/reporting/init/cluster-file';
 import {
   assertValidClusterName,
   planNewCluster,
   type NewClusterPlan,
   type SwarmInventory,
-} from '../../src/core/init/plan';
-import { applySpecDefaults } from '../../src/core/spec/defaults';
-import { type PostgresCluster } from '../../src/core/spec/generated';
+} from '../../src/core/reporting/init/plan';
+import { applySpecDefaults } from '../../src/core/reconcile/cluster-file/defaults';
+import { type PostgresCluster } from '../../src/core/model/spec/generated';
 import { portsOf, recordingOutput, running, world } from '../support/cli-ports';
 import { node, spec } from '../support/swarm-objects';
 

@@ -1,5 +1,8 @@
 import { expect } from 'chai';
-import { findUnresolvedTaskError, type OperatorTask } from '../../src/core/installation/progress';
+import {
+  findUnresolvedTaskError,
+  type OperatorTask,
+} from '../../src/core/swarm/installation/progress';
 
 const ERROR = 'host-mode port already in use on 1 node';
 

@@ -6,12 +6,12 @@ import {
   applyInstallationOptions,
   readInstallationOptions,
   type InstallationOptions,
-} from '../../src/core/installation/options';
+} from '../../src/core/swarm/installation/options';
 import {
   controlNetworkSpec,
   buildInitialOperatorService,
-} from '../../src/core/installation/initial-service';
-import { withRootKey, type ServiceSpec } from '../../src/core/installation/service-spec';
+} from '../../src/core/swarm/installation/initial-service';
+import { withRootKey, type ServiceSpec } from '../../src/core/swarm/installation/service-spec';
 import { stackOf } from '../support/stack-service';
 
 const MANIFESTS = join(__dirname, '../../manifests');

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { type PostgresReport, type AssignedTask } from '../../src/core/protocol';
+import { type PostgresReport, type AssignedTask } from '../../src/core/model/protocol';
 import {
   checkInstanceHealth,
   checkPrimaryHealth,

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { explainPostgresFailure } from '../../src/adapters/postgres/failures';
-import { OperatingError } from '../../src/core/errors';
-import { type Reason } from '../../src/core/reasons';
+import { OperatingError } from '../../src/core/base/errors';
+import { type Reason } from '../../src/core/base/reasons';
 import { type LogEntry } from '../../src/adapters/postgres/log-line';
 import { RepeatedMessageFilter } from '../../src/instance/postgres/repeated-messages';
 import { FailureLogCollector } from '../../src/instance/postgres/server-messages';

@@ -6,7 +6,7 @@ import {
   type PostgresReport,
   type AssignedTask,
   type Report,
-} from '../../src/core/protocol';
+} from '../../src/core/model/protocol';
 import { Instance } from '../../src/instance/instance';
 import { type PostgresPort } from '../../src/instance/ports';
 import { settingsWith } from '../integration/support/assignments';

@@ -1,15 +1,15 @@
 /** Interrupts every kind of backup, drill and preview at every stage, and runs the real rules. */
 import { expect } from 'chai';
-import { buildAssignment } from '../../src/core/assignment';
-import { buildClusterView } from '../../src/core/build-view';
-import { findBackupResult } from '../../src/core/request-outcome';
+import { buildAssignment } from '../../src/core/reconcile/assignment';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { findBackupResult } from '../../src/core/reconcile/request-outcome';
 import {
   DRILL_RECOVERY_TARGET,
   ZERO_RESTORE_DURATIONS,
-} from '../../src/core/restore/scratch-restore';
-import { type ClusterSnapshot } from '../../src/core/situation';
+} from '../../src/core/backups/restore/scratch-restore';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
 import { running, settle, withReport, withSpec, withState } from '../support/world';
-import { buildBackupWarnings } from '../../src/core/backup/interruptions';
+import { buildBackupWarnings } from '../../src/core/backups/interruptions';
 
 const KINDS = ['base', 'snapshot', 'dump', 'drill', 'preview'] as const;
 type Kind = (typeof KINDS)[number];

@@ -1,12 +1,15 @@
 import { expect } from 'chai';
-import { findNewInterruptions, MAX_RETAINED_INTERRUPTIONS } from '../../src/core/interruptions';
-import { type PostgresInterruption } from '../../src/core/protocol';
+import {
+  findNewInterruptions,
+  MAX_RETAINED_INTERRUPTIONS,
+} from '../../src/core/reconcile/interruptions';
+import { type PostgresInterruption } from '../../src/core/model/protocol';
 import {
   MAX_STORED_EVENTS,
   createInitialClusterState,
   type ClusterState,
-} from '../../src/core/state';
-import { recordInterruptions } from '../../src/core/transitions/interruptions';
+} from '../../src/core/model/state';
+import { recordInterruptions } from '../../src/core/reconcile/transitions/interruptions';
 
 const stop = (id: string, message = 'was stopped'): PostgresInterruption => ({
   ...{ id, message, reason: 'LeaseEnded' },

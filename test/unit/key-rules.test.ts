@@ -1,12 +1,12 @@
 /** Tests the steps of a root key rotation and the conditions that block it. */
 import { expect } from 'chai';
-import { findAssignment } from '../../src/core/assignment';
-import { decide } from '../../src/core/decide';
-import { type KeyFingerprints } from '../../src/core/names';
+import { findAssignment } from '../../src/core/reconcile/assignment';
+import { decide } from '../../src/core/reconcile/decide';
+import { type KeyFingerprints } from '../../src/core/base/names';
 import { type LoginRotation } from '../../src/core/postgres/types';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { type RoleSpec } from '../../src/core/spec/spec';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { type RoleSpec } from '../../src/core/model/spec/spec';
 import { running, settle, withReport, withState } from '../support/world';
 
 const role = (name: string, changes: Partial<RoleSpec> = {}): RoleSpec => ({

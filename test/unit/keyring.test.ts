@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { decodeControlKey, deriveSecrets } from '../../src/adapters/keys';
 import { Keyring } from '../../src/operator/keyring';
-import { type Store } from '../../src/core/ports';
+import { type Store } from '../../src/core/model/ports';
 
 describe('the keyring', () => {
   const folder = mkdtempSync(join(tmpdir(), 'pgswarm-keyring-'));

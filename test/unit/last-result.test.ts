@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { LastResult } from '../../src/core/last-result';
+import { LastResult } from '../../src/core/reconcile/last-result';
 
 describe('the last result of a computation', () => {
   it('is reused only for the same owner and equal inputs', () => {

@@ -9,7 +9,7 @@ import {
   type LeaderRecord,
   type LeadershipView,
   type LeadershipPeriod,
-} from '../../src/core/failover/leadership';
+} from '../../src/core/availability/failover/leadership';
 import fc from '../support/properties';
 
 const byB: LeaderRecord = {

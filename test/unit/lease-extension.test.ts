@@ -1,12 +1,12 @@
 import { expect } from 'chai';
-import { MAX_LEASE_TTL_MS } from '../../src/core/failover/lease';
+import { MAX_LEASE_TTL_MS } from '../../src/core/availability/failover/lease';
 import {
   answerLeaseExtensionRequest,
   updateLeaseExtensionDeadline,
   remainingLeaseExtensionMs,
   type LeaseExtensionContext,
-} from '../../src/core/failover/lease-extension';
-import { type LeaseExtensionRequest } from '../../src/core/protocol';
+} from '../../src/core/availability/failover/lease-extension';
+import { type LeaseExtensionRequest } from '../../src/core/model/protocol';
 import fc from '../support/properties';
 
 const request: LeaseExtensionRequest = {

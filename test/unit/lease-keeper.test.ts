@@ -2,9 +2,9 @@ import { expect } from 'chai';
 import sinon from 'sinon';
 import { createLogger } from 'winston';
 import { elapsedMs } from '../../src/adapters/clock';
-import { findAssignment } from '../../src/core/assignment';
-import { type Assignment } from '../../src/core/protocol';
-import { buildClusterView } from '../../src/core/build-view';
+import { findAssignment } from '../../src/core/reconcile/assignment';
+import { type Assignment } from '../../src/core/model/protocol';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
 import { LeaseKeeper } from '../../src/instance/lease/lease-keeper';
 import { running } from '../support/world';
 

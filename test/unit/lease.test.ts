@@ -8,8 +8,8 @@ import {
   FENCING_SHUTDOWN_BUDGET_MS,
   MAX_LEASE_TTL_MS,
   requiredLeaseTtlMs,
-} from '../../src/core/failover/lease';
-import { HEARTBEAT_INTERVAL_MS } from '../../src/core/protocol';
+} from '../../src/core/availability/failover/lease';
+import { HEARTBEAT_INTERVAL_MS } from '../../src/core/model/protocol';
 import fc from '../support/properties';
 
 describe('lease', () => {

@@ -1,7 +1,7 @@
 /** The first release stored some facts as message text that are now stored as codes. */
 import { expect } from 'chai';
-import { toStoredRecord, upgradeStoredRecord } from '../../src/core/earlier-records';
-import { type ClusterState, type RoleChange } from '../../src/core/state';
+import { toStoredRecord, upgradeStoredRecord } from '../../src/core/reconcile/earlier-records';
+import { type ClusterState, type RoleChange } from '../../src/core/model/state';
 import { running } from '../support/world';
 
 const state = running().state!;

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { createActor, SimulatedClock, waitFor } from 'xstate';
-import { OperatingError } from '../../src/core/errors';
-import { type ServerProblem } from '../../src/core/protocol';
+import { OperatingError } from '../../src/core/base/errors';
+import { type ServerProblem } from '../../src/core/model/protocol';
 import { lifecycleMachine, type LifecyclePorts } from '../../src/instance/lifecycle-machine';
 import { type InstanceAction } from '../../src/instance/next-action/action';
 import { type ActionDecision } from '../../src/instance/next-action/next-action';

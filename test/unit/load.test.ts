@@ -1,11 +1,11 @@
 /** A dump load must start at most once, even after a restart or a change of primary. */
 import { expect } from 'chai';
-import { findAssignment } from '../../src/core/assignment';
-import { type DumpLoadRequest } from '../../src/core/backup/types';
-import { decide } from '../../src/core/decide';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { recordDumpLoadRequest } from '../../src/core/transitions/backups';
+import { findAssignment } from '../../src/core/reconcile/assignment';
+import { type DumpLoadRequest } from '../../src/core/model/types/backup';
+import { decide } from '../../src/core/reconcile/decide';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { recordDumpLoadRequest } from '../../src/core/reconcile/transitions/backups';
 import { afterRecord, running, switchover, withReport, withState } from '../support/world';
 
 const REQUEST: DumpLoadRequest = {

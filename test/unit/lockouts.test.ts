@@ -3,11 +3,11 @@ import { expect } from 'chai';
 import { findBypassingClients, forecastLockouts } from '../../src/cli/lockouts';
 import { type CliOutput } from '../../src/cli/text/output';
 import { type CliPorts, type OperatorClient } from '../../src/cli/ports';
-import { buildClusterView } from '../../src/core/build-view';
-import { resolveClients, type ClientGroup } from '../../src/core/endpoint/clients';
-import { judgeLogin } from '../../src/core/postgres/hba-admission';
-import { PROTOCOL_0_6_0 } from '../../src/core/protocol';
-import { type Spec } from '../../src/core/spec/spec';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { resolveClients, type ClientGroup } from '../../src/core/swarm/endpoint/clients';
+import { judgeLogin } from '../../src/core/databases/access/hba-admission';
+import { PROTOCOL_0_6_0 } from '../../src/core/model/protocol';
+import { type Spec } from '../../src/core/model/spec/spec';
 import { portsOf, world } from '../support/cli-ports';
 import { running, spec, withReport } from '../support/world';
 

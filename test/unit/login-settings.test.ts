@@ -1,7 +1,7 @@
 /** Tests that the second login of a password rotation mirrors the settings of its base role. */
 import { expect } from 'chai';
-import { type ObservedRole } from '../../src/core/postgres/declared';
-import { planLoginChange } from '../../src/core/postgres/logins';
+import { type ObservedRole } from '../../src/core/databases/declared';
+import { planLoginChange } from '../../src/core/databases/logins';
 import { type LoginRotation } from '../../src/core/postgres/types';
 
 const IDENTITY = ['role=web', 'pgswarm.login_of=web', 'pgswarm.login_number=1'];

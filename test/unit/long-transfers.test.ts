@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import { useFakeTimers, type SinonFakeTimers } from 'sinon';
 import { createCopyProgressParser } from '../../src/adapters/postgres/backup-progress';
 import { watchCopyForStall } from '../../src/adapters/postgres/copy-stall-watch';
-import { transferRetryDelayMs } from '../../src/core/retry-window';
-import { UploadRateLimiter } from '../../src/instance/remote/rate-limiter';
+import { transferRetryDelayMs } from '../../src/core/base/retry-window';
+import { UploadRateLimiter } from '../../src/instance/off-site/rate-limiter';
 
 const MEGABYTE = 1024 ** 2;
 

@@ -3,13 +3,13 @@
  * and recorded.
  */
 import { expect } from 'chai';
-import { decide } from '../../src/core/decide';
-import { type WalDivergence, type Report } from '../../src/core/protocol';
-import { findSubscriptionsAtRisk } from '../../src/core/replication/lost-changes';
-import { type ClusterState, type DataLoss } from '../../src/core/state';
-import { buildClusterView } from '../../src/core/build-view';
-import { buildClusterStatus } from '../../src/core/status';
-import { beginFailover, recordNewPrimary } from '../../src/core/transitions/roles';
+import { decide } from '../../src/core/reconcile/decide';
+import { type WalDivergence, type Report } from '../../src/core/model/protocol';
+import { findSubscriptionsAtRisk } from '../../src/core/availability/replication/lost-changes';
+import { type ClusterState, type DataLoss } from '../../src/core/model/state';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { buildClusterStatus } from '../../src/core/reporting/status';
+import { beginFailover, recordNewPrimary } from '../../src/core/reconcile/transitions/roles';
 import { afterRecord, switchover, withReport, withDurability, withState } from '../support/world';
 
 const { pair } = switchover();

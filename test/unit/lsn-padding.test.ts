@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import { parseBackupLabel } from '../../src/core/backup/snapshot';
+import { parseBackupLabel } from '../../src/core/backups/snapshot';
 import { normalizeLsn } from '../../src/core/postgres/lsn';
-import { parseTimelineHistory } from '../../src/core/replication/timelines';
+import { parseTimelineHistory } from '../../src/core/postgres/timelines';
 
 describe('the zero-padded LSNs of PostgreSQL 19', () => {
   it('are read in the notation of earlier versions', () => {

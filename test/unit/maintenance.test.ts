@@ -1,18 +1,18 @@
 import { expect } from 'chai';
-import { buildAssignment } from '../../src/core/assignment';
-import { PROTOCOL_VERSION } from '../../src/core/protocol';
-import { maintenanceRules } from '../../src/core/rules/maintenance';
-import { type RuleOutcome } from '../../src/core/rules/rule';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { type ClusterState } from '../../src/core/state';
+import { buildAssignment } from '../../src/core/reconcile/assignment';
+import { PROTOCOL_VERSION } from '../../src/core/model/protocol';
+import { maintenanceRules } from '../../src/core/reconcile/rules/maintenance';
+import { type RuleOutcome } from '../../src/core/reconcile/rules/rule';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { type ClusterState } from '../../src/core/model/state';
 import {
   clearRecloneRequest,
   recordRestartRequest,
   markServerFenced,
   markServerRestarted,
   markServerUnfenced,
-} from '../../src/core/transitions/maintenance';
+} from '../../src/core/reconcile/transitions/maintenance';
 import { running, withReport, withSpec, withState } from '../support/world';
 
 const pair = running();

@@ -3,13 +3,13 @@ import {
   divideUpgradedEntries,
   listFileNumbers,
   planStandbyLinks,
-} from '../../src/core/major-upgrade/relation-files';
-import { listChangedFeatures } from '../../src/core/major-upgrade/release-steps';
+} from '../../src/core/migration/major-upgrade/relation-files';
+import { listChangedFeatures } from '../../src/core/migration/major-upgrade/release-steps';
 import {
   buildUpgradeSessionOptions,
   OLD_SERVER_OPTIONS,
   renderUpgradeSettings,
-} from '../../src/core/major-upgrade/settings';
+} from '../../src/core/migration/major-upgrade/settings';
 
 describe('the files of an upgraded standby', () => {
   const [OLD, NEW] = ['pg_tblspc/9/PG_17_1/5/16500', 'pg_tblspc/9/PG_18_2/5/16500'];

@@ -6,8 +6,8 @@ import {
   listSystemChanges,
   parseSystemChanges,
   type ArchivedSystem,
-} from '../../src/core/major-upgrade/history';
-import { RESTORE_TO_LATEST_REQUEST as LATEST } from '../../src/core/remote/listing';
+} from '../../src/core/backups/earlier-systems/history';
+import { RESTORE_TO_LATEST_REQUEST as LATEST } from '../../src/core/backups/off-site/listing';
 import { running } from '../support/world';
 
 const day = (number: number): string => `2026-01-${number}T00:00:00Z`;

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect } from 'chai';
-import { type UpgradeJournal } from '../../src/core/major-upgrade/journal';
+import { type UpgradeJournal } from '../../src/core/migration/major-upgrade/journal';
 import { markUpgradedDataUsed, revertToKeptData } from '../../src/instance/major-upgrade/volume';
 import { openDataVolume } from '../../src/instance/volume/volume';
 

@@ -1,35 +1,38 @@
 import { expect } from 'chai';
-import { describeRehearsedObjects } from '../../src/core/major-upgrade/release-steps';
-import { findAssignment } from '../../src/core/assignment';
-import { collectRuleFindings, decide } from '../../src/core/decide';
-import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
-import { planReconciliation } from '../../src/core/forecast';
-import { checkOldDataHolders, checkVersionChange } from '../../src/core/major-upgrade/checks';
-import { hasRetiredArchiveExpired } from '../../src/core/major-upgrade/expiry';
-import { type MajorUpgradeReport } from '../../src/core/major-upgrade/protocol';
+import { describeRehearsedObjects } from '../../src/core/migration/major-upgrade/release-steps';
+import { findAssignment } from '../../src/core/reconcile/assignment';
+import { collectRuleFindings, decide } from '../../src/core/reconcile/decide';
+import { evaluateFailoverCandidates } from '../../src/core/availability/failover/candidates';
+import { planReconciliation } from '../../src/core/reconcile/plan/forecast';
+import {
+  checkOldDataHolders,
+  checkVersionChange,
+} from '../../src/core/migration/major-upgrade/checks';
+import { hasRetiredArchiveExpired } from '../../src/core/backups/earlier-systems/expiry';
+import { type MajorUpgradeReport } from '../../src/core/model/protocol/major-upgrade';
 import {
   chooseUndoTarget,
   findAcceptanceBlocker,
   findUpgradeBlocker,
   hasPhysicalBackup,
-} from '../../src/core/major-upgrade/readiness';
-import { buildInitdbOptions } from '../../src/core/major-upgrade/settings';
-import { findRefusal } from '../../src/core/operations/conflicts';
-import { listRecordedOperations } from '../../src/core/operations/recorded';
-import { selectUpgradeMemory } from '../../src/core/recovery/identity';
-import { type Assignment, type Report } from '../../src/core/protocol';
-import { type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { type Spec } from '../../src/core/spec/spec';
-import { buildClusterStatus } from '../../src/core/status';
-import { recordBackupResult } from '../../src/core/transitions/backups';
+} from '../../src/core/migration/major-upgrade/readiness';
+import { buildInitdbOptions } from '../../src/core/migration/major-upgrade/settings';
+import { findRefusal } from '../../src/core/availability/operations/conflicts';
+import { listRecordedOperations } from '../../src/core/availability/operations/recorded';
+import { selectUpgradeMemory } from '../../src/core/availability/recovery-files/identity';
+import { type Assignment, type Report } from '../../src/core/model/protocol';
+import { type ClusterSnapshot, type ClusterView } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { type Spec } from '../../src/core/model/spec/spec';
+import { buildClusterStatus } from '../../src/core/reporting/status';
+import { recordBackupResult } from '../../src/core/reconcile/transitions/backups';
 import {
   acceptMajorUpgrade,
   commitUpgradeUndo,
   requestUpgradeBackup,
   requestUpgradeUndo,
   updateMajorUpgrade,
-} from '../../src/core/transitions/major-upgrade';
+} from '../../src/core/reconcile/transitions/major-upgrade';
 import { ARCHIVE, BACKUP, healthy, SPACE, withReports, WORKERS } from '../support/healthy';
 import {
   afterRecord,
@@ -39,8 +42,11 @@ import {
   withSpec,
   withState,
 } from '../support/world';
-import { findServerWithNewestData } from '../../src/core/rollback/evidence';
-import { findRollbackResolutionBlocker, resolveRollback } from '../../src/core/rollback/resolution';
+import { findServerWithNewestData } from '../../src/core/availability/outdated-state/evidence';
+import {
+  findRollbackResolutionBlocker,
+  resolveRollback,
+} from '../../src/core/reconcile/transitions/resolution';
 
 const OLD = '7000000000000000001';
 const NEW = '7000000000000000002';

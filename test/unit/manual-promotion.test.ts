@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { createLogger } from 'winston';
-import { type ControlData } from '../../src/core/protocol';
-import { timelineHistoryFileName } from '../../src/core/replication/timelines';
+import { type ControlData } from '../../src/core/model/protocol';
+import { timelineHistoryFileName } from '../../src/core/postgres/timelines';
 import { ManualPromotionGuard } from '../../src/instance/manual-runs/manual-promotion';
 import { readManualPromotion } from '../../src/instance/manual-runs/manual-timeline';
 

@@ -1,19 +1,19 @@
 /** The cluster must not share a timeline ID with a standby that was promoted by hand. */
 import { expect } from 'chai';
 import { describeExpectedDataLoss } from '../../src/cli/text/expected-loss';
-import { findAssignment } from '../../src/core/assignment';
-import { buildClusterView } from '../../src/core/build-view';
-import { hasReceivedAllWal } from '../../src/core/failover/candidate-wal';
-import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
+import { findAssignment } from '../../src/core/reconcile/assignment';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { hasReceivedAllWal } from '../../src/core/availability/failover/candidate-wal';
+import { evaluateFailoverCandidates } from '../../src/core/availability/failover/candidates';
 import {
   buildPendingPromotion,
   buildTimelineFields,
-} from '../../src/core/failover/pending-promotion';
-import { describeForcedPromotion } from '../../src/core/failover/forced-promotion';
-import { type ControlData, type Report } from '../../src/core/protocol';
-import { type ClusterView } from '../../src/core/situation';
-import { type ClusterState } from '../../src/core/state';
-import { beginFailover } from '../../src/core/transitions/roles';
+} from '../../src/core/availability/failover/pending-promotion';
+import { describeForcedPromotion } from '../../src/core/availability/failover/forced-promotion';
+import { type ControlData, type Report } from '../../src/core/model/protocol';
+import { type ClusterView } from '../../src/core/model/situation';
+import { type ClusterState } from '../../src/core/model/state';
+import { beginFailover } from '../../src/core/reconcile/transitions/roles';
 import { findManualFork } from '../../src/instance/manual-runs/manual-timeline';
 import { running, stoppedReport, withReport } from '../support/world';
 

@@ -1,13 +1,13 @@
 /** Cases in which one operation must take account of another, beyond the table of conflicts. */
 import { expect } from 'chai';
-import { decide } from '../../src/core/decide';
-import { type WalDivergence } from '../../src/core/protocol';
-import { inheritTermHistory } from '../../src/core/rollback/adoption';
-import { chooseBackupServer } from '../../src/core/rules/backup';
-import { type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
+import { decide } from '../../src/core/reconcile/decide';
+import { type WalDivergence } from '../../src/core/model/protocol';
+import { inheritTermHistory } from '../../src/core/availability/outdated-state/adoption';
+import { chooseBackupServer } from '../../src/core/reconcile/rules/backup';
+import { type ClusterSnapshot, type ClusterView } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
 import { running, withReport, withState } from '../support/world';
-import { stateRecordName } from '../../src/core/names';
+import { stateRecordName } from '../../src/core/base/names';
 import { mayRestartOperators } from '../../src/operator/restart-gate';
 import { MemoryStore } from '../support/memory-store';
 import { RUNNING } from '../support/operations';

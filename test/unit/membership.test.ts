@@ -1,15 +1,15 @@
 /** Edits that change the servers. test/sim/edits covers random ones, with faults and real timing. */
 import { expect } from 'chai';
-import { type BackupSummary } from '../../src/core/backup/types';
-import { decide } from '../../src/core/decide';
-import { planReconciliation } from '../../src/core/forecast';
-import { type ArchiveReport } from '../../src/core/protocol';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { simulateParameterChange } from '../../src/core/spec/parameter-changes';
-import { type ServerSpec, type Spec } from '../../src/core/spec/spec';
-import { buildClusterStatus, type ClusterStatus } from '../../src/core/status';
-import { unregisterVolume } from '../../src/core/transitions/roles';
+import { type BackupSummary } from '../../src/core/model/types/backup';
+import { decide } from '../../src/core/reconcile/decide';
+import { planReconciliation } from '../../src/core/reconcile/plan/forecast';
+import { type ArchiveReport } from '../../src/core/model/protocol';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { simulateParameterChange } from '../../src/core/databases/parameter-changes';
+import { type ServerSpec, type Spec } from '../../src/core/model/spec/spec';
+import { buildClusterStatus, type ClusterStatus } from '../../src/core/reporting/status';
+import { unregisterVolume } from '../../src/core/reconcile/transitions/roles';
 import {
   afterRecord,
   round,
@@ -21,8 +21,8 @@ import {
   withState,
   withSwarm,
 } from '../support/world';
-import { readPlacement } from '../../src/core/membership/placement';
-import { findRestartBlocker } from '../../src/core/restarts/rollout';
+import { readPlacement } from '../../src/core/swarm/servers/placement';
+import { findRestartBlocker } from '../../src/core/availability/restarts/rollout';
 
 const on = (name: string, hostname: string, port = 5432): ServerSpec => ({
   name,

@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import {
   updateArchiveReplayTargets,
   EMPTY_ARCHIVE_REPLAY_TARGETS,
-} from '../../src/core/memory/archive-replay-targets';
-import { type Report } from '../../src/core/protocol';
+} from '../../src/core/reconcile/leader-memory/archive-replay-targets';
+import { type Report } from '../../src/core/model/protocol';
 import { running, withReport } from '../support/world';
 
 const pair = running();

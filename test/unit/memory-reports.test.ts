@@ -3,8 +3,8 @@ import {
   EMPTY_TRACKED_REPORTS,
   recordServerReport,
   type TrackedReports,
-} from '../../src/core/memory/reports';
-import { type Report } from '../../src/core/protocol';
+} from '../../src/core/reconcile/leader-memory/reports';
+import { type Report } from '../../src/core/model/protocol';
 import { running } from '../support/world';
 
 const base = running().observation.reports['pg1']!.report;

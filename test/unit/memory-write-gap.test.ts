@@ -4,8 +4,8 @@ import {
   updateWriteDowntime,
   NO_WRITE_DOWNTIME,
   type WriteDowntime,
-} from '../../src/core/memory/write-downtime';
-import { type ClusterSnapshot } from '../../src/core/situation';
+} from '../../src/core/reconcile/leader-memory/write-downtime';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
 import { switchover, withReport, withState } from '../support/world';
 
 const { promoting, pair } = switchover();

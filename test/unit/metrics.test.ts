@@ -6,18 +6,24 @@ import { createLogger } from 'winston';
 import { MetricsRegistry } from '../../src/adapters/metrics/exposition';
 import { serveMetrics } from '../../src/adapters/metrics/metrics-server';
 import { type ControlResponse, type ControlClientPort } from '../../src/adapters/control/client';
-import { parseWalFileName } from '../../src/core/archive/wal-files';
-import { decide } from '../../src/core/decide';
-import { OperatingError } from '../../src/core/errors';
-import { clusterMetricFamilies, collectClusterSamples } from '../../src/core/metrics/cluster';
-import { counter, gauge, type MetricSample } from '../../src/core/metrics/family';
-import { collectInstanceSamples, type InstanceMetricsInput } from '../../src/core/metrics/instance';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { buildClusterStatus } from '../../src/core/status';
-import { type Report } from '../../src/core/protocol';
-import { type DataLoss } from '../../src/core/state';
-import { type Reason } from '../../src/core/reasons';
+import { parseWalFileName } from '../../src/core/backups/archive/wal-files';
+import { decide } from '../../src/core/reconcile/decide';
+import { OperatingError } from '../../src/core/base/errors';
+import {
+  clusterMetricFamilies,
+  collectClusterSamples,
+} from '../../src/core/reporting/metrics/cluster';
+import { counter, gauge, type MetricSample } from '../../src/core/reporting/metrics/family';
+import {
+  collectInstanceSamples,
+  type InstanceMetricsInput,
+} from '../../src/core/reporting/metrics/instance';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { buildClusterStatus } from '../../src/core/reporting/status';
+import { type Report } from '../../src/core/model/protocol';
+import { type DataLoss } from '../../src/core/model/state';
+import { type Reason } from '../../src/core/base/reasons';
 import { Archiver } from '../../src/instance/archive/archiver';
 import { InstanceMetrics } from '../../src/instance/instance-metrics';
 import { instrumentReconcileLoop, instrumentStore } from '../../src/operator/instrumentation';

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import sinon from 'sinon';
 import { createLogger } from 'winston';
-import { type StandbyReport } from '../../src/core/protocol';
+import { type StandbyReport } from '../../src/core/model/protocol';
 import { MissedSwitchDetector } from '../../src/instance/postgres/missed-switch';
 import { ReplayTimelineTracker } from '../../src/instance/postgres/replay-timeline';
 import { running } from '../support/world';

@@ -3,20 +3,20 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { load } from 'js-yaml';
-import { decide } from '../../src/core/decide';
-import { clusterMetricFamilies } from '../../src/core/metrics/cluster';
-import { type MetricFamilies } from '../../src/core/metrics/family';
+import { decide } from '../../src/core/reconcile/decide';
+import { clusterMetricFamilies } from '../../src/core/reporting/metrics/cluster';
+import { type MetricFamilies } from '../../src/core/reporting/metrics/family';
 import {
   instanceEventMetricFamilies,
   instanceMetricFamilies,
-} from '../../src/core/metrics/instance';
+} from '../../src/core/reporting/metrics/instance';
 import {
   operatorEventMetricFamilies,
   operatorMetricFamilies,
-} from '../../src/core/metrics/operator';
-import { processMetricFamilies } from '../../src/core/metrics/process';
-import { buildClusterView } from '../../src/core/build-view';
-import { buildClusterStatus } from '../../src/core/status';
+} from '../../src/core/reporting/metrics/operator';
+import { processMetricFamilies } from '../../src/core/reporting/metrics/process';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { buildClusterStatus } from '../../src/core/reporting/status';
 import { alertRules, metricsNamedIn, readMonitoring } from '../support/monitoring';
 import { running } from '../support/world';
 

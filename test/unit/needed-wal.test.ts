@@ -1,15 +1,12 @@
 import { expect } from 'chai';
-import { describeTimelineMismatch, type BaseBackup } from '../../src/core/archive/backups';
-import { filterSegmentsFrom } from '../../src/core/archive/inventory';
-import { filterSegmentsByTimelineHistory } from '../../src/core/archive/lineage-segments';
-import { segmentNumberAtLsn } from '../../src/core/archive/wal-files';
+import { describeTimelineMismatch, type BaseBackup } from '../../src/core/backups/archive/backups';
+import { filterSegmentsFrom } from '../../src/core/backups/archive/inventory';
+import { filterSegmentsByTimelineHistory } from '../../src/core/backups/archive/lineage-segments';
+import { segmentNumberAtLsn } from '../../src/core/backups/archive/wal-files';
 import { formatLsn, lsnToBytes } from '../../src/core/postgres/lsn';
-import {
-  findTimelineHistory,
-  type TimelineHistoryFiles,
-} from '../../src/core/replication/timelines';
-import { type TimelineHistoryEntry } from '../../src/core/replication/types';
-import { findNeededWal } from '../../src/core/retention/needed-wal';
+import { findTimelineHistory, type TimelineHistoryFiles } from '../../src/core/postgres/timelines';
+import { type TimelineHistoryEntry } from '../../src/core/postgres/replication-types';
+import { findNeededWal } from '../../src/core/backups/retention/needed-wal';
 import fc from '../support/properties';
 
 const segmentBytes = 1024 ** 2;

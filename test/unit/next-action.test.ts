@@ -1,9 +1,9 @@
 import { type PhysicalSlotInfo } from '../../src/adapters/postgres/observe';
 import { type LogicalSlotReport } from '../../src/core/postgres/types';
 import { expect } from 'chai';
-import { type PostgresReport, type AssignedTask } from '../../src/core/protocol';
-import { type Upstream } from '../../src/core/replication/types';
-import { type InPlaceRestoreRequest } from '../../src/core/restore/types';
+import { type PostgresReport, type AssignedTask } from '../../src/core/model/protocol';
+import { type Upstream } from '../../src/core/postgres/replication-types';
+import { type InPlaceRestoreRequest } from '../../src/core/model/types/restore';
 import { isActionSuperseded, type InstanceAction } from '../../src/instance/next-action/action';
 import { type LocalServerState } from '../../src/instance/next-action/facts';
 import { chooseNextAction } from '../../src/instance/next-action/next-action';

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import { resolveNode } from '../../src/core/swarm/nodes';
-import { type ObservedNode } from '../../src/core/observation';
-import { type NodeSelector } from '../../src/core/spec/spec';
+import { resolveNode } from '../../src/core/swarm/services/nodes';
+import { type ObservedNode } from '../../src/core/model/observation';
+import { type NodeSelector } from '../../src/core/model/spec/spec';
 import { node } from '../support/swarm-objects';
 
 interface Row {

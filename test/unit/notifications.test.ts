@@ -6,23 +6,27 @@ import { type AddressInfo } from 'node:net';
 import { text as readText } from 'node:stream/consumers';
 import { expect } from 'chai';
 import { createLogger } from 'winston';
-import { decide } from '../../src/core/decide';
-import { buildInitialOperatorService } from '../../src/core/installation/initial-service';
+import { decide } from '../../src/core/reconcile/decide';
+import { buildInitialOperatorService } from '../../src/core/swarm/installation/initial-service';
 import {
   applyInstallationOptions,
   listOperatorSecrets,
   readInstallationOptions,
-} from '../../src/core/installation/options';
-import { NOTIFICATIONS_RECORD_NAME } from '../../src/core/names';
-import { type Notification } from '../../src/core/notifications/types';
-import { buildPayload, MAX_GROUP_SIZE } from '../../src/core/notifications/payloads';
-import { parseReceivers } from '../../src/core/notifications/receivers';
-import { buildClusterView } from '../../src/core/build-view';
-import { buildClusterStatus, type ClusterStatus, type Condition } from '../../src/core/status';
+} from '../../src/core/swarm/installation/options';
+import { NOTIFICATIONS_RECORD_NAME } from '../../src/core/base/names';
+import { type Notification } from '../../src/core/reporting/notifications/types';
+import { buildPayload, MAX_GROUP_SIZE } from '../../src/core/reporting/notifications/payloads';
+import { parseReceivers } from '../../src/core/reporting/notifications/receivers';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import {
+  buildClusterStatus,
+  type ClusterStatus,
+  type Condition,
+} from '../../src/core/reporting/status';
 import { Notifier } from '../../src/operator/notifications/notifier';
 import { healthy } from '../support/healthy';
 import { MemoryStore } from '../support/memory-store';
-import { EMPTY_LEDGER, recordPresence } from '../../src/core/notifications/ledger';
+import { EMPTY_LEDGER, recordPresence } from '../../src/core/reporting/notifications/ledger';
 
 const SITUATION = healthy();
 const WELL = buildClusterStatus(buildClusterView(SITUATION, SITUATION.state!), decide(SITUATION));

@@ -2,10 +2,10 @@
 import { expect } from 'chai';
 import { Docker } from '../../src/adapters/swarm/docker';
 import { observeSwarm, type DockerNodeResponse } from '../../src/adapters/swarm/observe';
-import { buildClusterView } from '../../src/core/build-view';
-import { describeUnavailableFailover } from '../../src/core/failover/readiness';
-import { type ObservedNode } from '../../src/core/observation';
-import { predictFailureImpact } from '../../src/core/what-if/what-if';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { describeUnavailableFailover } from '../../src/core/availability/failover/readiness';
+import { type ObservedNode } from '../../src/core/model/observation';
+import { predictFailureImpact } from '../../src/core/reporting/what-if/what-if';
 import { running, spec, withSwarm } from '../support/world';
 
 const KINDS = {

@@ -2,9 +2,9 @@
 import { randomBytes } from 'node:crypto';
 import { expect } from 'chai';
 import sinon from 'sinon';
-import { OperatingError } from '../../src/core/errors';
-import { permit } from '../../src/core/retention/permit';
-import { OffSiteObjectDeleter } from '../../src/instance/remote/deletions';
+import { OperatingError } from '../../src/core/base/errors';
+import { permit } from '../../src/core/backups/retention/permit';
+import { OffSiteObjectDeleter } from '../../src/instance/off-site/deletions';
 import { MemoryObjects, Uploader } from '../support/off-site-uploader';
 
 describe('deletions from an off-site store', () => {

@@ -1,10 +1,10 @@
 /** The compact structures that hold the names of a million segments. */
 import { expect } from 'chai';
-import { SegmentTable } from '../../src/core/archive/segment-table';
-import { formatSegmentName } from '../../src/core/archive/wal-files';
-import { WalNameSet } from '../../src/core/archive/wal-name-set';
-import { OffSiteStoreIndex } from '../../src/core/remote/store-index';
-import { UploadTable, type FileUpload } from '../../src/core/remote/upload-table';
+import { SegmentTable } from '../../src/core/backups/archive/segment-table';
+import { formatSegmentName } from '../../src/core/backups/archive/wal-files';
+import { WalNameSet } from '../../src/core/backups/archive/wal-name-set';
+import { OffSiteStoreIndex } from '../../src/core/backups/off-site/store-index';
+import { UploadTable, type FileUpload } from '../../src/core/backups/off-site/upload-table';
 import fc from '../support/properties';
 
 const SEGMENT_BYTES = 16 * 1024 ** 2;

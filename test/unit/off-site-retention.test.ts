@@ -1,15 +1,18 @@
 /** Runs both retention policies over months of backups, with outages of the store. */
 import { expect } from 'chai';
 import fc from '../support/properties';
-import { containsSegment, mergeSegmentInventories } from '../../src/core/archive/inventory';
-import { DEFAULT_WAL_SEGMENT_BYTES as segmentBytes } from '../../src/core/archive/wal-files';
-import { summarizeBackup } from '../../src/core/backup/backup';
-import { type OffSiteRetentionSpec } from '../../src/core/remote/types';
-import { mergeOffSiteRetention, withTiersAsWindow } from '../../src/core/retention/off-site';
-import { DAY_MS } from '../../src/core/retention/tiers';
+import { containsSegment, mergeSegmentInventories } from '../../src/core/backups/archive/inventory';
+import { DEFAULT_WAL_SEGMENT_BYTES as segmentBytes } from '../../src/core/backups/archive/wal-files';
+import { summarizeBackup } from '../../src/core/backups/backup';
+import { type OffSiteRetentionSpec } from '../../src/core/model/types/off-site';
+import {
+  mergeOffSiteRetention,
+  withTiersAsWindow,
+} from '../../src/core/backups/retention/off-site';
+import { DAY_MS } from '../../src/core/backups/retention/tiers';
 import { Copy, type Taken } from '../support/retained-copy';
 import { position } from './archive-world';
-import { decideBackupRetention } from '../../src/core/retention/pruning';
+import { decideBackupRetention } from '../../src/core/backups/retention/pruning';
 
 /** A Monday. */
 const START_MS = Date.parse('2024-01-01T01:00:00Z');

@@ -1,39 +1,45 @@
 /** Tests the status that the operator derives from the uploader's report. */
 import { expect } from 'chai';
-import { computeEncryptionKeyId } from '../../src/adapters/remote/encryption';
+import { computeEncryptionKeyId } from '../../src/adapters/stores/encryption';
 import { verifyOffSiteKeys } from '../../src/cli/recovery-file/running-clusters';
-import { buildBackupStatuses } from '../../src/core/backup/status';
-import { type BackupSummary } from '../../src/core/backup/types';
-import { collectWarnings } from '../../src/core/conditions/warnings';
-import { decide } from '../../src/core/decide';
-import { RESTORE_TO_LATEST_REQUEST } from '../../src/core/remote/listing';
-import { type EarlierBackup } from '../../src/core/major-upgrade/protocol';
-import { clearDumpDamage } from '../../src/core/remote/known-damage';
+import { buildBackupStatuses } from '../../src/core/reporting/backup-status';
+import { type BackupSummary } from '../../src/core/model/types/backup';
+import { collectWarnings } from '../../src/core/reporting/conditions/warnings';
+import { decide } from '../../src/core/reconcile/decide';
+import { RESTORE_TO_LATEST_REQUEST } from '../../src/core/backups/off-site/listing';
+import { type EarlierBackup } from '../../src/core/model/protocol/major-upgrade';
+import { clearDumpDamage } from '../../src/core/backups/off-site/known-damage';
 import {
   describeOutdatedRecoveryFile,
   summarizeForRecovery,
-} from '../../src/core/recovery/freshness';
-import { type Spec } from '../../src/core/spec/spec';
+} from '../../src/core/availability/recovery-files/freshness';
+import { type Spec } from '../../src/core/model/spec/spec';
 import { recordingOutput } from '../support/cli-ports';
-import { describeOffSiteProblem } from '../../src/core/major-upgrade/readiness';
+import { describeOffSiteProblem } from '../../src/core/migration/major-upgrade/readiness';
 import { formatLsn } from '../../src/core/postgres/lsn';
-import { type Report } from '../../src/core/protocol';
-import { chooseOffSiteUploader, buildUploadContext } from '../../src/core/remote/uploader';
+import { type Report } from '../../src/core/model/protocol';
+import {
+  chooseOffSiteUploader,
+  buildUploadContext,
+} from '../../src/core/backups/off-site/uploader';
 import {
   newestRecoverablePosition,
   addWalPositionSample,
   dateRecoveryPoint,
-} from '../../src/core/remote/positions';
-import { type OffSiteStoreReport, type WalPositionAtTimestamp } from '../../src/core/remote/report';
-import { buildOffSiteStatus, findOffSiteProblem } from '../../src/core/remote/status';
-import { formatOffSiteSummary } from '../../src/core/remote/summary';
-import { ZERO_RESTORE_DURATIONS } from '../../src/core/restore/scratch-restore';
-import { type ScratchRestoreResult } from '../../src/core/restore/types';
-import { type ClusterView } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { type ClusterState } from '../../src/core/state';
-import { recordScratchRestoreResult } from '../../src/core/transitions/backups';
-import { type Reason } from '../../src/core/reasons';
+} from '../../src/core/backups/off-site/positions';
+import {
+  type OffSiteStoreReport,
+  type WalPositionAtTimestamp,
+} from '../../src/core/model/protocol/off-site-report';
+import { buildOffSiteStatus, findOffSiteProblem } from '../../src/core/backups/off-site/status';
+import { formatOffSiteSummary } from '../../src/core/backups/off-site/summary';
+import { ZERO_RESTORE_DURATIONS } from '../../src/core/backups/restore/scratch-restore';
+import { type ScratchRestoreResult } from '../../src/core/model/types/restore';
+import { type ClusterView } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { type ClusterState } from '../../src/core/model/state';
+import { recordScratchRestoreResult } from '../../src/core/reconcile/transitions/backups';
+import { type Reason } from '../../src/core/base/reasons';
 import { afterRecord, running, withReport, withSpec } from '../support/world';
 
 describe('the off-site status', () => {

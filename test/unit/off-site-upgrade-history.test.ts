@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import { createLogger } from 'winston';
-import { OffSiteRepository } from '../../src/adapters/remote/off-site-repository';
-import { OWNER_MARKER_PREFIX } from '../../src/core/remote/items';
+import { OffSiteRepository } from '../../src/adapters/stores/off-site-repository';
+import { OWNER_MARKER_PREFIX } from '../../src/core/backups/off-site/items';
 import { storeSystemChanges } from '../../src/instance/major-upgrade/earlier-archives';
-import { OffSiteLocation } from '../../src/instance/remote/location';
-import { UpgradeHistoryUploader } from '../../src/instance/remote/upgrade-history';
+import { OffSiteLocation } from '../../src/instance/off-site/location';
+import { UpgradeHistoryUploader } from '../../src/instance/off-site/upgrade-history';
 import { MemoryObjects, SEGMENT_BYTES, Uploader } from '../support/off-site-uploader';
 
 const keys = [Buffer.alloc(32, 1)];

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import sinon from 'sinon';
-import { errorMessage } from '../../src/core/errors';
+import { errorMessage } from '../../src/core/base/errors';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
 import { OpenSegmentArchiver } from '../../src/instance/archive/open-segment-archiver';
 import { listPartialSegments } from '../../src/instance/archive/open-segment';

@@ -5,10 +5,10 @@
 import { expect } from 'chai';
 import { readState } from '../../src/cli/cluster';
 import { runCli } from '../../src/cli/main';
-import { decide } from '../../src/core/decide';
-import { listRecordedOperations } from '../../src/core/operations/recorded';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { simulateFailure } from '../../src/core/what-if/simulate';
+import { decide } from '../../src/core/reconcile/decide';
+import { listRecordedOperations } from '../../src/core/availability/operations/recorded';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { simulateFailure } from '../../src/core/reporting/what-if/simulate';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { RUNNING } from '../support/operations';
 import { settle, withReport, withSpec, withState } from '../support/world';

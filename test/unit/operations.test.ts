@@ -4,29 +4,32 @@ import sinon from 'sinon';
 import { FileLoadRegistration } from '../../src/cli/load-file/registration';
 import { runCli } from '../../src/cli/main';
 import { awaitOperatorReplacement } from '../../src/cli/operator/conflicts';
-import { FILE_LOAD_RENEWAL_MS } from '../../src/core/backup/load';
-import { decide, RULES } from '../../src/core/decide';
-import { topologyKey } from '../../src/core/failover/placement';
-import { stateRecordName } from '../../src/core/names';
-import { listOperations } from '../../src/core/operations/active';
-import { findRefusal, findWait } from '../../src/core/operations/conflicts';
-import { type OperationKind, type RequestKind } from '../../src/core/operations/kinds';
-import { buildOperationStatuses } from '../../src/core/operations/status';
-import { CONFLICTS } from '../../src/core/operations/table';
-import { activeRecloneId } from '../../src/core/replication/reclone';
-import { activeRestartId } from '../../src/core/restarts/gate';
-import { getRecordTermHistory } from '../../src/core/rollback/lineage';
-import { type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { type ClusterState } from '../../src/core/state';
-import { findCancellation } from '../../src/core/transitions/cancellation';
-import { requestUpgradeBackup, requestUpgradeUndo } from '../../src/core/transitions/major-upgrade';
-import { beginRestore, recordRestoreRequest } from '../../src/core/transitions/restore';
+import { FILE_LOAD_RENEWAL_MS } from '../../src/core/backups/load';
+import { decide, RULES } from '../../src/core/reconcile/decide';
+import { topologyKey } from '../../src/core/availability/failover/placement';
+import { stateRecordName } from '../../src/core/base/names';
+import { listOperations } from '../../src/core/availability/operations/active';
+import { findRefusal, findWait } from '../../src/core/availability/operations/conflicts';
+import { type OperationKind, type RequestKind } from '../../src/core/model/types/operations';
+import { buildOperationStatuses } from '../../src/core/reporting/operation-status';
+import { CONFLICTS } from '../../src/core/availability/operations/table';
+import { activeRecloneId } from '../../src/core/availability/replication/reclone';
+import { activeRestartId } from '../../src/core/availability/restarts/gate';
+import { getRecordTermHistory } from '../../src/core/availability/outdated-state/lineage';
+import { type ClusterSnapshot, type ClusterView } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { type ClusterState } from '../../src/core/model/state';
+import { findCancellation } from '../../src/core/reconcile/transitions/cancellation';
+import {
+  requestUpgradeBackup,
+  requestUpgradeUndo,
+} from '../../src/core/reconcile/transitions/major-upgrade';
+import { beginRestore, recordRestoreRequest } from '../../src/core/reconcile/transitions/restore';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { failureOf } from '../support/failure';
 import { DUMP, FOLLOWING, idle, RUNNING } from '../support/operations';
 import { NOW_MS, running, spec, withReport, withSpec, withState } from '../support/world';
-import { findServiceDrifts } from '../../src/core/swarm/drift';
+import { findServiceDrifts } from '../../src/core/swarm/services/drift';
 
 const viewOf = (situation: ClusterSnapshot): ClusterView =>
   buildClusterView(situation, situation.state!);

@@ -1,9 +1,9 @@
 /** Tests how one operator takes over multiple clusters and routes Docker events to them. */
 import { expect } from 'chai';
 import { createLogger } from 'winston';
-import { specRecordName, stateRecordName } from '../../src/core/names';
-import { type StoredRecord } from '../../src/core/ports';
-import { createLink } from '../../src/core/overlay/links';
+import { specRecordName, stateRecordName } from '../../src/core/base/names';
+import { type StoredRecord } from '../../src/core/model/ports';
+import { createLink } from '../../src/core/availability/overlay/links';
 import { Operator } from '../../src/operator/operator';
 import { eventually } from '../support/eventually';
 import { MemoryStore } from '../support/memory-store';

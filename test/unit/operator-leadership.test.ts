@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import sinon from 'sinon';
 import { createLogger } from 'winston';
-import { OperatingError } from '../../src/core/errors';
-import { LEADER_RECORD_NAME } from '../../src/core/names';
-import { type Store } from '../../src/core/ports';
-import { type LeaderRecord } from '../../src/core/failover/leadership';
-import { type Reason } from '../../src/core/reasons';
+import { OperatingError } from '../../src/core/base/errors';
+import { LEADER_RECORD_NAME } from '../../src/core/base/names';
+import { type Store } from '../../src/core/model/ports';
+import { type LeaderRecord } from '../../src/core/availability/failover/leadership';
+import { type Reason } from '../../src/core/base/reasons';
 import { LeaderElection } from '../../src/operator/leadership';
 import { MemoryStore, through, type Connection } from '../support/memory-store';
 

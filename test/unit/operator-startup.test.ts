@@ -3,8 +3,8 @@ import timers from 'node:timers/promises';
 import { expect } from 'chai';
 import sinon from 'sinon';
 import { createLogger } from 'winston';
-import { errorMessage } from '../../src/core/errors';
-import { OPERATOR_PORT } from '../../src/core/names';
+import { errorMessage } from '../../src/core/base/errors';
+import { OPERATOR_PORT } from '../../src/core/base/names';
 import { waitForControlNetworkAddress } from '../../src/operator/startup';
 
 describe("an operator that is missing from Swarm's DNS", () => {

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { expect } from 'chai';
 import { createLogger } from 'winston';
 import { ProbeSocket } from '../../src/adapters/control/overlay-probes';
-import { type Probe } from '../../src/core/overlay/links';
+import { type Probe } from '../../src/core/availability/overlay/links';
 
 const [OLD, NEW, FOREIGN] = ['old', 'new', 'foreign'].map((text) => Buffer.from(text));
 const probe = (heardAgeMs: number): Probe => ({

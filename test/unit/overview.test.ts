@@ -3,7 +3,7 @@ import {
   diffDashboardData,
   buildClusterSummary,
   type DashboardData,
-} from '../../src/core/overview';
+} from '../../src/core/reporting/overview';
 import { detail, overviewOf } from '../page/sample';
 
 const NOW = Date.parse('2026-01-01T12:00:00.000Z');

@@ -1,8 +1,8 @@
 /** PostgreSQL parameter names are case-insensitive. */
 import { expect } from 'chai';
-import { checkBackupSchedules } from '../../src/core/backup/check-schedules';
-import { buildEndpointSettings } from '../../src/core/endpoint/settings';
-import { checkResources } from '../../src/core/spec/resource-checks';
+import { checkBackupSchedules } from '../../src/core/backups/check-schedules';
+import { buildEndpointSettings } from '../../src/core/swarm/endpoint/settings';
+import { checkResources } from '../../src/core/reconcile/cluster-file/resource-checks';
 import { validateDocument } from '../../src/adapters/files/documents';
 
 describe('parameter names in mixed case', () => {

@@ -15,8 +15,8 @@ import {
   type ArchiveReaderPort,
   type BackupReaderPort,
 } from '../../src/adapters/control/peer-server';
-import { type ArchivedWalInventory } from '../../src/core/protocol';
-import { errorMessage } from '../../src/core/errors';
+import { type ArchivedWalInventory } from '../../src/core/model/protocol';
+import { errorMessage } from '../../src/core/base/errors';
 import { timelineEnd } from './archive-world';
 
 const key = Buffer.alloc(32, 1);

@@ -17,7 +17,10 @@ import {
   type BackupReaderPort,
 } from '../../src/adapters/control/peer-server';
 import { SignedHttpClient } from '../../src/adapters/control/signed-client';
-import { type LeaseExtensionResponse, type LeaseExtensionRequest } from '../../src/core/protocol';
+import {
+  type LeaseExtensionResponse,
+  type LeaseExtensionRequest,
+} from '../../src/core/model/protocol';
 import { freezeTimeouts, resultAfter } from '../support/timers';
 
 const key = Buffer.alloc(32, 1);

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { runPgUpgrade } from '../../src/adapters/postgres/pg-upgrade';
-import { errorMessage } from '../../src/core/errors';
+import { errorMessage } from '../../src/core/base/errors';
 
 const FAILING_PROGRAM = `#!/bin/sh
 cat >&2 <<END

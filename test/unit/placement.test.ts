@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { type ObservedNode } from '../../src/core/observation';
+import { type ObservedNode } from '../../src/core/model/observation';
 import {
   updateLeadershipTransferAttempts,
   findPreferredLeaderNode,
@@ -7,9 +7,9 @@ import {
   listNodesToAvoid,
   topologyKey,
   trackTopologyStability,
-} from '../../src/core/failover/placement';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
+} from '../../src/core/availability/failover/placement';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
 import { empty, running, spec, withReport, withState } from '../support/world';
 
 const nodes = empty().observation.swarm!.nodes;

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
-import { type RestoreRequest } from '../../src/core/archive/choose-backup';
-import { OperatingError, errorMessage } from '../../src/core/errors';
-import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
-import { type Reason } from '../../src/core/reasons';
-import { planWithRecall, planWithReplacedWal } from '../../src/instance/remote/plan-with-recall';
+import { type RestoreRequest } from '../../src/core/backups/archive/choose-backup';
+import { OperatingError, errorMessage } from '../../src/core/base/errors';
+import { DRILL_RECOVERY_TARGET } from '../../src/core/backups/restore/scratch-restore';
+import { type Reason } from '../../src/core/base/reasons';
+import { planWithRecall, planWithReplacedWal } from '../../src/instance/off-site/plan-with-recall';
 
 type Extent = 'nothing' | 'part' | 'all';
 type Point = RestoreRequest['target']['point'];

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
-import { decide } from '../../src/core/decide';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { buildClusterStatus } from '../../src/core/status';
+import { decide } from '../../src/core/reconcile/decide';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { buildClusterStatus } from '../../src/core/reporting/status';
 import { running, withReport, withState } from '../support/world';
 
 function describeStatus(situation: ClusterSnapshot): readonly (string | undefined)[] {

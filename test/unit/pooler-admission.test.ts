@@ -2,10 +2,10 @@
 import { expect } from 'chai';
 import { useFakeTimers } from 'sinon';
 import { createLogger } from 'winston';
-import { type ServerRoutingReport } from '../../src/core/endpoint/route';
-import { buildEndpointSettings } from '../../src/core/endpoint/settings';
-import { judgeLogin } from '../../src/core/postgres/hba-admission';
-import { renderHba, withPoolerAddresses } from '../../src/core/postgres/hba-file';
+import { type ServerRoutingReport } from '../../src/core/swarm/endpoint/route';
+import { buildEndpointSettings } from '../../src/core/swarm/endpoint/settings';
+import { judgeLogin } from '../../src/core/databases/access/hba-admission';
+import { renderHba, withPoolerAddresses } from '../../src/core/databases/access/hba-file';
 import { EndpointCoordinator } from '../../src/instance/endpoint-coordinator';
 import { PoolerAdmission } from '../../src/instance/pooler-admission';
 import { settingsWith } from '../integration/support/assignments';

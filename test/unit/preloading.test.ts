@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { applySpecDefaults } from '../../src/core/spec/defaults';
+import { applySpecDefaults } from '../../src/core/reconcile/cluster-file/defaults';
 import { document } from '../support/documents';
 
 describe('preloading', () => {

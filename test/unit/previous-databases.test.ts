@@ -1,5 +1,8 @@
 import { expect } from 'chai';
-import { choosePreviousToDrop, listAbandonedDatabases } from '../../src/core/dump-file/previous';
+import {
+  choosePreviousToDrop,
+  listAbandonedDatabases,
+} from '../../src/core/databases/dump-file/previous';
 
 const GB = 1024 ** 3;
 const DAY_MS = 24 * 3_600_000;

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { runCli } from '../../src/cli/main';
-import { checkPublishedPorts } from '../../src/core/doctor/published-ports';
-import { readPlacement } from '../../src/core/membership/placement';
-import { type ClusterSnapshot } from '../../src/core/situation';
+import { checkPublishedPorts } from '../../src/core/reporting/doctor/published-ports';
+import { readPlacement } from '../../src/core/swarm/servers/placement';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { workloadsWith } from '../support/workloads';
 import { running, settle, spec, withSpec } from '../support/world';

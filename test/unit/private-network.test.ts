@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { stub } from 'sinon';
-import { applySpecDefaults } from '../../src/core/spec/defaults';
+import { applySpecDefaults } from '../../src/core/reconcile/cluster-file/defaults';
 import { PrivateNetworkMonitor } from '../../src/operator/private-network-monitor';
 import { document } from '../support/documents';
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { createSandbox } from 'sinon';
 import { createLogger } from 'winston';
-import { promotionMarkerPath } from '../../src/core/postgres/settings';
+import { promotionMarkerPath } from '../../src/core/databases/settings';
 import { Archive } from '../../src/instance/archive/archive';
 import { WalSummarizerController } from '../../src/instance/postgres/wal-summarizer';
 

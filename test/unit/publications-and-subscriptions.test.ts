@@ -1,13 +1,13 @@
 /** Tests the reconciliation of declared publications and subscriptions. */
 import { expect } from 'chai';
 import { subscriptionSlotName } from '../../src/adapters/postgres/subscriptions';
-import { checkLogicalReplication } from '../../src/core/postgres/logical-checks';
+import { checkLogicalReplication } from '../../src/core/databases/logical-checks';
 import {
   parseManagedPublications,
   planPublicationChange,
   parseTableName,
   type ObservedPublication,
-} from '../../src/core/postgres/publications';
+} from '../../src/core/databases/publications';
 import {
   buildDropSubscriptionStatements,
   describeUnmanagedSubscription,
@@ -18,9 +18,9 @@ import {
   type ObservedSubscription,
   type DesiredSubscription,
   type SubscriberTableState,
-} from '../../src/core/postgres/subscriptions';
-import { type SpecDraft } from '../../src/core/spec/draft';
-import { type PublicationSpec } from '../../src/core/spec/spec';
+} from '../../src/core/databases/subscriptions';
+import { type SpecDraft } from '../../src/core/model/spec/draft';
+import { type PublicationSpec } from '../../src/core/model/spec/spec';
 import { SubscriptionErrorLog } from '../../src/instance/postgres/subscription-errors';
 
 const PUBLICATION: PublicationSpec = {

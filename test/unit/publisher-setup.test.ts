@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import { decide } from '../../src/core/decide';
-import { buildRolePrivilegeStatements } from '../../src/core/postgres/declared';
-import { type RoleSpec } from '../../src/core/spec/spec';
+import { decide } from '../../src/core/reconcile/decide';
+import { buildRolePrivilegeStatements } from '../../src/core/databases/declared';
+import { type RoleSpec } from '../../src/core/model/spec/spec';
 import { running, withReport } from '../support/world';
 
 describe('a publisher', () => {

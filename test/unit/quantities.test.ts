@@ -5,7 +5,7 @@ import {
   parseDuration,
   parseSize,
   type ParsedQuantity,
-} from '../../src/core/spec/quantities';
+} from '../../src/core/base/quantities';
 import fc from '../support/properties';
 
 const valueOf = (parsed: ParsedQuantity): number | null =>

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { createLogger } from 'winston';
 import { runCli } from '../../src/cli/main';
-import { checkMissingRecords } from '../../src/core/recovery/lost-records';
-import { createInitialClusterState } from '../../src/core/state';
+import { checkMissingRecords } from '../../src/core/reporting/doctor/lost-records';
+import { createInitialClusterState } from '../../src/core/model/state';
 import { ClusterRecords } from '../../src/operator/cluster/records';
 import { RecordGuard } from '../../src/operator/record-guard';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';

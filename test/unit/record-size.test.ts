@@ -2,14 +2,14 @@
 import { expect } from 'chai';
 import { type Docker } from '../../src/adapters/swarm/docker';
 import { createSwarmStore } from '../../src/adapters/swarm/store';
-import { stateRecordName } from '../../src/core/names';
+import { stateRecordName } from '../../src/core/base/names';
 import {
   createInitialClusterState,
   type ClusterEvent,
   type ClusterState,
-} from '../../src/core/state';
-import { appendClusterEvent } from '../../src/core/transitions/roles';
-import { MAX_MESSAGE_LENGTH, truncate } from '../../src/core/truncate';
+} from '../../src/core/model/state';
+import { appendClusterEvent } from '../../src/core/reconcile/transitions/roles';
+import { MAX_MESSAGE_LENGTH, truncate } from '../../src/core/base/truncate';
 
 const at = '2026-01-01T00:00:00.000Z';
 const state = { ...createInitialClusterState('orders', 'uid', 3), primary: 'pg1', term: 7 };

@@ -1,17 +1,17 @@
 import { gunzipSync } from 'node:zlib';
 import { expect } from 'chai';
-import { decide } from '../../src/core/decide';
+import { decide } from '../../src/core/reconcile/decide';
 import {
   createEmptyClusterCache,
   buildObservation,
   applyCacheEvent,
   type ClusterCacheState,
-} from '../../src/core/memory/memory';
+} from '../../src/core/reconcile/leader-memory/memory';
 import {
   matchesRecordedDecision,
   replayDecisions,
   type DecisionRecording,
-} from '../../src/core/memory/recording';
+} from '../../src/core/reconcile/leader-memory/recording';
 import { DecisionRecorder } from '../../src/operator/cluster/recorder';
 import { running, withSpec } from '../support/world';
 

@@ -11,17 +11,17 @@ import { Docker } from '../../src/adapters/swarm/docker';
 import { type InstallationClient } from '../../src/adapters/swarm/installation';
 import { ensureNextRootKey } from '../../src/adapters/swarm/root-key';
 import { validateClusterFile } from '../../src/cli/documents';
-import { readInstallationOptions } from '../../src/core/installation/options';
+import { readInstallationOptions } from '../../src/core/swarm/installation/options';
 import {
   getEnvVariable,
   withNextRootKey,
   withSingleRootKey,
-} from '../../src/core/installation/service-spec';
-import { NEXT_ROOT_KEY_SECRET, ROOT_KEY_SECRET } from '../../src/core/names';
-import { buildRecoveryClusterFile } from '../../src/core/recovery/contents';
-import { applySpecDefaults } from '../../src/core/spec/defaults';
-import { createInitialClusterState, type ClusterState } from '../../src/core/state';
-import { recordKeyRotation } from '../../src/core/transitions/credentials';
+} from '../../src/core/swarm/installation/service-spec';
+import { NEXT_ROOT_KEY_SECRET, ROOT_KEY_SECRET } from '../../src/core/base/names';
+import { buildRecoveryClusterFile } from '../../src/core/availability/recovery-files/contents';
+import { applySpecDefaults } from '../../src/core/reconcile/cluster-file/defaults';
+import { createInitialClusterState, type ClusterState } from '../../src/core/model/state';
+import { recordKeyRotation } from '../../src/core/reconcile/transitions/credentials';
 import { DockerService } from '../support/docker-service';
 import { document } from '../support/documents';
 import { installationOn, readSecret, runOnSwarm } from '../support/fake-installation';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { postgresTimestampToIso } from '../../src/core/restore/recovery-log';
+import { postgresTimestampToIso } from '../../src/core/backups/restore/recovery-log';
 
 describe('a timestamp in the recovery log', () => {
   const cases = [

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { resolveRegistryAuth } from '../../src/adapters/registry-credentials';
-import { imageForVersion, imageRegistry } from '../../src/core/swarm/image-name';
+import { imageForVersion, imageRegistry } from '../../src/core/swarm/services/image-name';
 import { failureOf } from '../support/failure';
 
 const basic = (text: string): string => Buffer.from(text).toString('base64');

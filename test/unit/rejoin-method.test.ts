@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { type Upstream } from '../../src/core/replication/types';
+import { type Upstream } from '../../src/core/postgres/replication-types';
 import {
   applyComparisonResult,
   clearComparisonResult,

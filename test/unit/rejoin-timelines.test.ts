@@ -12,8 +12,8 @@ import {
   type ForkPoint,
   type TimelineHistory,
   type TimelineRange,
-} from '../../src/core/replication/timelines';
-import { listSegmentFiles } from '../../src/core/archive/wal-files';
+} from '../../src/core/postgres/timelines';
+import { listSegmentFiles } from '../../src/core/backups/archive/wal-files';
 
 const SEGMENT_BYTES = 16 * 1024 * 1024;
 

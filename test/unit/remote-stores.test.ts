@@ -1,9 +1,9 @@
 /** Encrypted items, their parts, and the secret of an off-site store. */
 import { randomBytes } from 'node:crypto';
 import { expect } from 'chai';
-import { encryptPart, decryptPart } from '../../src/adapters/remote/encryption';
-import { groupPartsByFile } from '../../src/core/remote/parts';
-import { parseOffSiteSecret } from '../../src/core/remote/secret';
+import { encryptPart, decryptPart } from '../../src/adapters/stores/encryption';
+import { groupPartsByFile } from '../../src/core/backups/off-site/parts';
+import { parseOffSiteSecret } from '../../src/core/backups/off-site/secret';
 
 const KEY = randomBytes(32);
 

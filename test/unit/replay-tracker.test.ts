@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { parseWalFileName } from '../../src/core/archive/wal-files';
+import { parseWalFileName } from '../../src/core/backups/archive/wal-files';
 import { ArchiveReplayTracker } from '../../src/instance/archive/replay-tracker';
 
 const BYTES = 16 * 1024 ** 2;

@@ -5,7 +5,10 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { replayDecisions, type ReplayedDecision } from '../../src/core/memory/recording';
+import {
+  replayDecisions,
+  type ReplayedDecision,
+} from '../../src/core/reconcile/leader-memory/recording';
 import { isEquivalent } from '../replay/compare';
 import { readRecordings } from '../replay/read';
 

@@ -3,12 +3,12 @@ import { expect } from 'chai';
 import { formatReplicationStatus } from '../../src/cli/text/replication-text';
 import { plainTextStyler } from '../../src/cli/text/output';
 import { formatClusterStatus } from '../../src/cli/text/status-text';
-import { collectServerSamples } from '../../src/core/metrics/server';
-import { type StandbyReport, type StreamingStandby } from '../../src/core/protocol';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { decide } from '../../src/core/decide';
-import { buildClusterStatus, type ClusterStatus } from '../../src/core/status';
+import { collectServerSamples } from '../../src/core/reporting/metrics/server';
+import { type StandbyReport, type StreamingStandby } from '../../src/core/model/protocol';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { decide } from '../../src/core/reconcile/decide';
+import { buildClusterStatus, type ClusterStatus } from '../../src/core/reporting/status';
 import { validateClusterFile } from '../../src/cli/documents';
 import { running } from '../support/cli-ports';
 

@@ -3,8 +3,8 @@ import {
   EMPTY_TRACKED_REPORTS,
   hasOnlyNewMeasurements,
   recordServerReport,
-} from '../../src/core/memory/reports';
-import { type Report } from '../../src/core/protocol';
+} from '../../src/core/reconcile/leader-memory/reports';
+import { type Report } from '../../src/core/model/protocol';
 
 describe('hasOnlyNewMeasurements', () => {
   const report = (sequence: number, archive: object): Report =>

@@ -12,7 +12,7 @@ import { runCli } from '../../src/cli/main';
 import { hideApplicationData } from '../../src/cli/report/application-data';
 import { redactText, redactValue } from '../../src/cli/report/redact';
 import { createTarArchive } from '../../src/cli/report/tar';
-import { type ClusterSnapshot } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
 import { portsOf, recordingOutput, running, world, type World } from '../support/cli-ports';
 import { spec, withReport, withState } from '../support/world';
 

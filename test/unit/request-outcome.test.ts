@@ -4,18 +4,21 @@ import { runCli } from '../../src/cli/main';
 import {
   DRILL_RECOVERY_TARGET,
   ZERO_RESTORE_DURATIONS,
-} from '../../src/core/restore/scratch-restore';
-import { type ClusterState } from '../../src/core/state';
-import { recordBackupResult, recordBackupStart } from '../../src/core/transitions/backups';
-import { requestUpgradeBackup } from '../../src/core/transitions/major-upgrade';
-import { markServerRestarted } from '../../src/core/transitions/maintenance';
-import { endRestore } from '../../src/core/transitions/restore';
-import { appendClusterEvent } from '../../src/core/transitions/roles';
-import { cancelPendingWork } from '../../src/core/transitions/rollback';
+} from '../../src/core/backups/restore/scratch-restore';
+import { type ClusterState } from '../../src/core/model/state';
+import {
+  recordBackupResult,
+  recordBackupStart,
+} from '../../src/core/reconcile/transitions/backups';
+import { requestUpgradeBackup } from '../../src/core/reconcile/transitions/major-upgrade';
+import { markServerRestarted } from '../../src/core/reconcile/transitions/maintenance';
+import { endRestore } from '../../src/core/reconcile/transitions/restore';
+import { appendClusterEvent } from '../../src/core/reconcile/transitions/roles';
+import { cancelPendingWork } from '../../src/core/reconcile/transitions/rollback';
 import { acts, portsOf, recordingOutput, world } from '../support/cli-ports';
 import { running, withReport, withState } from '../support/world';
-import { cancelOperations } from '../../src/core/transitions/cancellation';
-import { type Reason } from '../../src/core/reasons';
+import { cancelOperations } from '../../src/core/reconcile/transitions/cancellation';
+import { type Reason } from '../../src/core/base/reasons';
 
 const cancelDrill = (state: ClusterState): ClusterState =>
   cancelOperations(state, ['drill'], 'ann cancelled it');

@@ -3,11 +3,8 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { truncateFileHash } from '../../src/core/archive/stored-files';
-import {
-  areVersionsInConflict,
-  RESERVED_HISTORY,
-} from '../../src/core/replication/reserved-timeline';
+import { truncateFileHash } from '../../src/core/backups/archive/stored-files';
+import { areVersionsInConflict, RESERVED_HISTORY } from '../../src/core/postgres/reserved-timeline';
 import {
   removeMissedTimelines,
   removeUnusedReservations,

@@ -1,11 +1,17 @@
 /** After any sequence of commits and restores, a target time gives the commits that clients saw then. */
-import { iterateSegments } from '../../src/core/archive/inventory';
-import { DEFAULT_WAL_SEGMENT_BYTES, segmentNumberAtLsn } from '../../src/core/archive/wal-files';
-import { describeOtherSystemAt, parseSystemChanges } from '../../src/core/major-upgrade/history';
-import { noteAbandonedTimeline } from '../../src/core/replication/abandoned-timeline';
-import { parseTimelineHistory } from '../../src/core/replication/timelines';
-import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
-import { removeUnreachedTimelines } from '../../src/core/restore/timeline-history';
+import { iterateSegments } from '../../src/core/backups/archive/inventory';
+import {
+  DEFAULT_WAL_SEGMENT_BYTES,
+  segmentNumberAtLsn,
+} from '../../src/core/backups/archive/wal-files';
+import {
+  describeOtherSystemAt,
+  parseSystemChanges,
+} from '../../src/core/backups/earlier-systems/history';
+import { noteAbandonedTimeline } from '../../src/core/postgres/abandoned-timeline';
+import { parseTimelineHistory } from '../../src/core/postgres/timelines';
+import { DRILL_RECOVERY_TARGET } from '../../src/core/backups/restore/scratch-restore';
+import { removeUnreachedTimelines } from '../../src/core/backups/restore/timeline-history';
 import { type AvailableWal } from '../../src/instance/archive/archive';
 import { type RestorePlan, planRestore } from '../../src/instance/restore/plan';
 import { findAbandonedTimeline } from '../../src/instance/restore/timeline-history';

@@ -1,12 +1,12 @@
 /** Tests the validation and behaviour of a cluster that is bootstrapped from another's archive. */
 import { expect } from 'chai';
 import { validateDocument } from '../../src/adapters/files/documents';
-import { findAssignment } from '../../src/core/assignment';
-import { decide } from '../../src/core/decide';
-import { buildDesiredSwarmObjects } from '../../src/core/swarm/desired';
-import { type BootstrapRestoreConfig } from '../../src/core/restore/types';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
+import { findAssignment } from '../../src/core/reconcile/assignment';
+import { decide } from '../../src/core/reconcile/decide';
+import { buildDesiredSwarmObjects } from '../../src/core/swarm/services/desired';
+import { type BootstrapRestoreConfig } from '../../src/core/model/types/restore';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
 import { isActionSuperseded } from '../../src/instance/next-action/action';
 import { surroundings, spec as plainSpec } from '../support/swarm-objects';
 import {

@@ -19,18 +19,21 @@ import { expect } from 'chai';
 import { stub } from 'sinon';
 import { pack } from 'tar-stream';
 import { createLogger } from 'winston';
-import { FileSystemStore } from '../../src/adapters/remote/file-system-store';
-import { OffSiteRepository } from '../../src/adapters/remote/off-site-repository';
+import { FileSystemStore } from '../../src/adapters/stores/file-system-store';
+import { OffSiteRepository } from '../../src/adapters/stores/off-site-repository';
 import { runCli } from '../../src/cli/main';
-import { formatSegmentName, DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
-import { OperatingError } from '../../src/core/errors';
-import { type StoreListing } from '../../src/core/remote/listing';
-import { type UploadPart } from '../../src/core/remote/parts';
-import { timelineHistoryFileName } from '../../src/core/replication/timelines';
-import { buildBootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
-import { verifyDrillEndLsn } from '../../src/core/restore/drill-position';
-import { type Reason } from '../../src/core/reasons';
-import { downloadOffSiteArchive } from '../../src/instance/remote/fetch-archive';
+import {
+  formatSegmentName,
+  DEFAULT_WAL_SEGMENT_BYTES,
+} from '../../src/core/backups/archive/wal-files';
+import { OperatingError } from '../../src/core/base/errors';
+import { type StoreListing } from '../../src/core/backups/off-site/listing';
+import { type UploadPart } from '../../src/core/backups/off-site/parts';
+import { timelineHistoryFileName } from '../../src/core/postgres/timelines';
+import { buildBootstrapRestoreConfig } from '../../src/core/backups/restore/bootstrap';
+import { verifyDrillEndLsn } from '../../src/core/backups/restore/drill-position';
+import { type Reason } from '../../src/core/base/reasons';
+import { downloadOffSiteArchive } from '../../src/instance/off-site/fetch-archive';
 import { pruneDirectory } from '../../src/instance/restore/download';
 import { downloadDump } from '../../src/instance/restore/download-dump';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';

@@ -12,8 +12,8 @@ import {
   nextRestoreStep,
   RESTORE_FILE_NAMES,
   type RestorePhase,
-} from '../../src/core/restore/in-place';
-import { type RestoreTarget } from '../../src/core/restore/types';
+} from '../../src/core/backups/restore/in-place';
+import { type RestoreTarget } from '../../src/core/model/types/restore';
 import {
   acceptRestore,
   clearRecoveryTarget,

@@ -3,7 +3,7 @@ import {
   parseRecoveryTargetOptions,
 } from '../../src/cli/restore-target';
 import { describeOmittedLosses } from '../../src/cli/text/data-loss-text';
-import { type DataLoss } from '../../src/core/state';
+import { type DataLoss } from '../../src/core/model/state';
 import { expect } from 'chai';
 
 describe('the warning about commits that a failover lost', () => {

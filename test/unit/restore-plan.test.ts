@@ -1,16 +1,19 @@
 import { type WalReader } from '../../src/instance/restore/wal-records';
 import { expect } from 'chai';
-import { summarizeBackup } from '../../src/core/backup/backup';
-import { type CataloguedBackup } from '../../src/core/backup/types';
-import { parseRecoveryTarget, type RecoveryTargetDocument } from '../../src/core/restore/target';
-import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
+import { summarizeBackup } from '../../src/core/backups/backup';
+import { type CataloguedBackup } from '../../src/core/model/types/backup';
+import {
+  parseRecoveryTarget,
+  type RecoveryTargetDocument,
+} from '../../src/core/backups/restore/target';
+import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/backups/archive/wal-files';
 import { type AvailableWal } from '../../src/instance/archive/archive';
 import { planRestore } from '../../src/instance/restore/plan';
 import { failureOf } from '../support/failure';
 import { archive, HOUR_MS, timelineEnd, MORNING_MS, position } from './archive-world';
-import { selectBaseBackups } from '../../src/core/archive/backups';
-import { chooseBackup } from '../../src/core/archive/choose-backup';
-import { findUnreachableWalPosition } from '../../src/core/restore/later-wal';
+import { selectBaseBackups } from '../../src/core/backups/archive/backups';
+import { chooseBackup } from '../../src/core/backups/archive/choose-backup';
+import { findUnreachableWalPosition } from '../../src/core/backups/restore/later-wal';
 
 const hour = (hours: number): string => new Date(MORNING_MS + hours * HOUR_MS).toISOString();
 

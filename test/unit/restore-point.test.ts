@@ -1,9 +1,15 @@
 /** Tests the WAL search that locates the recovery target before a restore changes anything. */
 import { expect } from 'chai';
-import { segmentNumberAtLsn, DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
+import {
+  segmentNumberAtLsn,
+  DEFAULT_WAL_SEGMENT_BYTES,
+} from '../../src/core/backups/archive/wal-files';
 import { compareLsn } from '../../src/core/postgres/lsn';
-import { parseRecoveryTarget, type RecoveryTargetDocument } from '../../src/core/restore/target';
-import { type WalEvent } from '../../src/core/restore/wal-events';
+import {
+  parseRecoveryTarget,
+  type RecoveryTargetDocument,
+} from '../../src/core/backups/restore/target';
+import { type WalEvent } from '../../src/core/backups/restore/wal-events';
 import { planRestore, type RestorePlan } from '../../src/instance/restore/plan';
 import { type WalReader } from '../../src/instance/restore/wal-records';
 import { failureOf } from '../support/failure';

@@ -3,14 +3,17 @@ import {
   evaluateRecovery,
   rejectTargetBeforeBackup,
   type RecoveryResult,
-} from '../../src/core/restore/recovery';
+} from '../../src/core/backups/restore/recovery';
 import {
   EMPTY_RECOVERY_LOG,
   applyRecoveryLogEntry,
   type RecoveryLog,
   type RecoveryLogEntry,
-} from '../../src/core/restore/recovery-log';
-import { parseRecoveryTarget, type RecoveryTargetDocument } from '../../src/core/restore/target';
+} from '../../src/core/backups/restore/recovery-log';
+import {
+  parseRecoveryTarget,
+  type RecoveryTargetDocument,
+} from '../../src/core/backups/restore/target';
 import { archive, timelineEnd } from './archive-world';
 
 const SEGMENT_BYTES = 16 * 1024 ** 2;

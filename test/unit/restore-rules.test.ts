@@ -1,22 +1,22 @@
 /** Tests the safety properties of an in-place restore. */
 import { expect } from 'chai';
 import { formatDataLossHistory } from '../../src/cli/text/data-loss-text';
-import { lastKnownPrimaryLsn } from '../../src/core/failover/primary-position';
-import { findDisprovedDataLoss } from '../../src/core/failover/loss-proof';
-import { decide } from '../../src/core/decide';
-import { type WalDivergence } from '../../src/core/protocol';
-import { type InPlaceRestoreRequest, type RestoreTask } from '../../src/core/restore/types';
-import { buildClusterView } from '../../src/core/build-view';
-import { buildClusterStatus } from '../../src/core/status';
-import { beginFailover } from '../../src/core/transitions/roles';
+import { lastKnownPrimaryLsn } from '../../src/core/availability/failover/primary-position';
+import { findDisprovedDataLoss } from '../../src/core/availability/failover/loss-proof';
+import { decide } from '../../src/core/reconcile/decide';
+import { type WalDivergence } from '../../src/core/model/protocol';
+import { type InPlaceRestoreRequest, type RestoreTask } from '../../src/core/model/types/restore';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { buildClusterStatus } from '../../src/core/reporting/status';
+import { beginFailover } from '../../src/core/reconcile/transitions/roles';
 import {
   beginRestore,
   promoteRestoredServer,
   recordRestoreDecision,
   recordRestoreRequest,
-} from '../../src/core/transitions/restore';
+} from '../../src/core/reconcile/transitions/restore';
 import { afterRecord, stoppedReport, switchover, withReport, withState } from '../support/world';
-import { recordMeasuredDataLoss } from '../../src/core/transitions/losses';
+import { recordMeasuredDataLoss } from '../../src/core/reconcile/transitions/losses';
 
 const { pair } = switchover();
 const state = pair.state!;

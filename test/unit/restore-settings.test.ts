@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import {
   extractHotStandbyLimits,
   renderRestoreConfig,
-} from '../../src/core/restore/in-place-settings';
-import { type ServerEnvironment } from '../../src/core/postgres/settings';
+} from '../../src/core/backups/restore/in-place-settings';
+import { type ServerEnvironment } from '../../src/core/databases/settings';
 
 const machine: ServerEnvironment = {
   ...{ server: 'pg1', majorVersion: 17, port: 5432, socketDirectory: '/run', passfile: '' },

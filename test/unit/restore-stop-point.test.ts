@@ -1,10 +1,10 @@
 import { expect } from 'chai';
-import { parseWalEvent, type WalEvent } from '../../src/core/restore/wal-events';
+import { parseWalEvent, type WalEvent } from '../../src/core/backups/restore/wal-events';
 import {
   countCommitsBetween,
   checkRecoveryStopPoint,
   type RecoveryStopPoint,
-} from '../../src/core/restore/stop-point';
+} from '../../src/core/backups/restore/stop-point';
 
 /** pg_waldump 17 output for a `DROP DATABASE`, with a concurrent commit during its checkpoint. */
 const DROP = `

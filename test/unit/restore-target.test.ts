@@ -4,9 +4,9 @@ import {
   parseRecoveryTarget,
   buildRecoveryTargetParameters,
   type RecoveryTargetDocument,
-} from '../../src/core/restore/target';
-import { type RestoreTarget } from '../../src/core/restore/types';
-import { renderParameterLines } from '../../src/core/postgres/settings';
+} from '../../src/core/backups/restore/target';
+import { type RestoreTarget } from '../../src/core/model/types/restore';
+import { renderParameterLines } from '../../src/core/databases/settings';
 
 function targetOf(document: RecoveryTargetDocument): RestoreTarget {
   const parsed = parseRecoveryTarget(document);

@@ -8,16 +8,16 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import sinon from 'sinon';
 import { createLogger } from 'winston';
-import { containsSegment, createSegmentInventory } from '../../src/core/archive/inventory';
+import { containsSegment, createSegmentInventory } from '../../src/core/backups/archive/inventory';
 import {
   formatSegmentName,
   parseWalSegmentName,
   parseWalFileName,
   formatWalFileName,
-} from '../../src/core/archive/wal-files';
-import { type WalRetentionDecision } from '../../src/core/retention/wal';
-import { type Backup } from '../../src/core/backup/types';
-import { type TimelineHistoryFiles } from '../../src/core/replication/timelines';
+} from '../../src/core/backups/archive/wal-files';
+import { type WalRetentionDecision } from '../../src/core/backups/retention/wal';
+import { type Backup } from '../../src/core/model/types/backup';
+import { type TimelineHistoryFiles } from '../../src/core/postgres/timelines';
 import { BackupManager } from '../../src/instance/backup/backups';
 import { type PeerBackupClient } from '../../src/instance/backup/peer-backups';
 import { WorkerSupervisor } from '../../src/instance/workers/supervisor';
@@ -28,7 +28,7 @@ import { ArchiveStore } from '../../src/instance/archive/archive-store';
 import { discardWal } from '../../src/instance/retention/discard-wal';
 import { FileSteps, type Ending } from '../support/file-steps';
 import { HOUR_MS, MORNING_MS, position } from './archive-world';
-import { type Permitted } from '../../src/core/retention/permit';
+import { type Permitted } from '../../src/core/backups/retention/permit';
 
 const SYSTEM = '7575';
 const segmentBytes = 16 * 1024 ** 2;

@@ -4,35 +4,38 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { createLogger } from 'winston';
 import { runCli } from '../../src/cli/main';
-import { findAssignment } from '../../src/core/assignment';
-import { decide } from '../../src/core/decide';
-import { stateRecordName } from '../../src/core/names';
-import { timelineHistoryDirectory } from '../../src/core/postgres/settings';
-import { type Assignment, type HeartbeatResponse } from '../../src/core/protocol';
+import { findAssignment } from '../../src/core/reconcile/assignment';
+import { decide } from '../../src/core/reconcile/decide';
+import { stateRecordName } from '../../src/core/base/names';
+import { timelineHistoryDirectory } from '../../src/core/databases/settings';
+import { type Assignment, type HeartbeatResponse } from '../../src/core/model/protocol';
 import {
   appendProgressMarker,
   isProgressMarkerMissing,
   selectProgressMarkersToSend,
-} from '../../src/core/rollback/ledger';
+} from '../../src/core/availability/outdated-state/ledger';
 import {
   type ProgressMarker,
   type RecordTermHistory,
   type VolumeLedger,
-} from '../../src/core/rollback/types';
+} from '../../src/core/model/types/outdated-state';
 import {
   advanceTermHistory,
   checkRecordFreshness,
   getRecordTermHistory,
-} from '../../src/core/rollback/lineage';
-import { findServerWithNewestData } from '../../src/core/rollback/evidence';
-import { listDataLossRisks, resolveRollback } from '../../src/core/rollback/resolution';
-import { type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { createInitialClusterState, type ClusterState } from '../../src/core/state';
-import { beginStorageMove, commitStorageMove } from '../../src/core/transitions/storage';
+} from '../../src/core/availability/outdated-state/lineage';
+import { findServerWithNewestData } from '../../src/core/availability/outdated-state/evidence';
+import {
+  listDataLossRisks,
+  resolveRollback,
+} from '../../src/core/reconcile/transitions/resolution';
+import { type ClusterSnapshot, type ClusterView } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { createInitialClusterState, type ClusterState } from '../../src/core/model/state';
+import { beginStorageMove, commitStorageMove } from '../../src/core/reconcile/transitions/storage';
 import { TimelineHistoryCache } from '../../src/instance/archive/histories';
-import { moveArchiveAside } from '../../src/instance/rollback/discarded-archive';
-import { LedgerKeeper } from '../../src/instance/rollback/ledger-keeper';
+import { moveArchiveAside } from '../../src/instance/outdated-state/discarded-archive';
+import { LedgerKeeper } from '../../src/instance/outdated-state/ledger-keeper';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import {
   afterRecord,

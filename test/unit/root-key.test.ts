@@ -7,15 +7,15 @@ import {
   mountRootKey,
   finishRootKeyRotation,
 } from '../../src/adapters/swarm/root-key';
-import { buildInitialOperatorService } from '../../src/core/installation/initial-service';
+import { buildInitialOperatorService } from '../../src/core/swarm/installation/initial-service';
 import {
   findNextRootKeySecret,
   findRootKeySecret,
   withNextRootKey,
   withSingleRootKey,
   withRootKey,
-} from '../../src/core/installation/service-spec';
-import { NEXT_ROOT_KEY_SECRET, ROOT_KEY_SECRET } from '../../src/core/names';
+} from '../../src/core/swarm/installation/service-spec';
+import { NEXT_ROOT_KEY_SECRET, ROOT_KEY_SECRET } from '../../src/core/base/names';
 import { DockerService } from '../support/docker-service';
 
 describe('the root key in Docker', () => {

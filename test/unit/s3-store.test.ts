@@ -13,12 +13,12 @@ import {
   DEFAULT_S3_TIMING_OPTIONS,
   S3Store,
   type S3TimingOptions,
-} from '../../src/adapters/remote/s3-store';
+} from '../../src/adapters/stores/s3-store';
 import { generateKeyAndCertificate } from '../../src/adapters/tls/certificates';
-import { errorMessage } from '../../src/core/errors';
-import { OFF_SITE_CREDENTIALS_FILE } from '../../src/core/names';
-import { parseOffSiteSecret } from '../../src/core/remote/secret';
-import { type S3Location } from '../../src/core/remote/types';
+import { errorMessage } from '../../src/core/base/errors';
+import { OFF_SITE_CREDENTIALS_FILE } from '../../src/core/base/names';
+import { parseOffSiteSecret } from '../../src/core/backups/off-site/secret';
+import { type S3Location } from '../../src/core/model/types/off-site';
 import { failureOf } from '../support/failure';
 
 type Reply = (response: ServerResponse) => unknown;
@@ -374,9 +374,9 @@ describe('S3Store', () => {
       return folder;
     });
     const script = `(async () => {
-      require('./src/adapters/remote/off-site-repository');
+      require('./src/adapters/stores/off-site-repository');
       for (const folder of process.argv.slice(1)) {
-        await require('./src/adapters/remote/client-loader').preloadStoreClient(folder, { warn() {} });
+        await require('./src/adapters/stores/client-loader').preloadStoreClient(folder, { warn() {} });
         console.log(String(Object.keys(require.cache).some((path) => path.includes('@smithy'))));
       }
     })()`;

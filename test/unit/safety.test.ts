@@ -3,13 +3,13 @@
  * every bootstrap and switchover phase.
  */
 import { expect } from 'chai';
-import { buildAssignment } from '../../src/core/assignment';
-import { decide } from '../../src/core/decide';
+import { buildAssignment } from '../../src/core/reconcile/assignment';
+import { decide } from '../../src/core/reconcile/decide';
 import { compareLsn } from '../../src/core/postgres/lsn';
-import { type Report } from '../../src/core/protocol';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { type ClusterState } from '../../src/core/state';
+import { type Report } from '../../src/core/model/protocol';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { type ClusterState } from '../../src/core/model/state';
 import { empty, settle, stoppedReport, switchover, withReport, withState } from '../support/world';
 
 const { pair, asked, checkpointing, stopping, promoting } = switchover();

@@ -2,7 +2,7 @@ import { Resolver } from 'node:dns/promises';
 import { expect } from 'chai';
 import sinon from 'sinon';
 import { PeerClient } from '../../src/adapters/control/peer-client';
-import { serverHostName, serverOfHostName } from '../../src/core/names';
+import { serverHostName, serverOfHostName } from '../../src/core/base/names';
 
 describe("a server's host name", () => {
   afterEach(() => sinon.restore());

@@ -18,7 +18,7 @@ import { type Log } from '../../src/adapters/log';
 import { MetricsRegistry } from '../../src/adapters/metrics/exposition';
 import { serveMetrics } from '../../src/adapters/metrics/metrics-server';
 import { createWebUiServer } from '../../src/adapters/page/server';
-import { gauge } from '../../src/core/metrics/family';
+import { gauge } from '../../src/core/reporting/metrics/family';
 import { startHealthServer } from '../../src/instance/health-server';
 
 const broken = (): never => {

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import { decide } from '../../src/core/decide';
-import { type ClusterSnapshot } from '../../src/core/situation';
+import { decide } from '../../src/core/reconcile/decide';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
 import { switchover, withReport, withState, withSwarm } from '../support/world';
 
 describe('a promotion that waits for its server', () => {

@@ -2,13 +2,13 @@
 import { expect } from 'chai';
 import { Docker } from '../../src/adapters/swarm/docker';
 import { observeSwarm } from '../../src/adapters/swarm/observe';
-import { buildClusterView } from '../../src/core/build-view';
-import { decide } from '../../src/core/decide';
-import { simulateStep } from '../../src/core/model';
-import { findReplacementBlocker } from '../../src/core/restarts/gate';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { type Spec } from '../../src/core/spec/spec';
-import { type DesiredService } from '../../src/core/steps';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { decide } from '../../src/core/reconcile/decide';
+import { simulateStep } from '../../src/core/reconcile/plan/model';
+import { findReplacementBlocker } from '../../src/core/availability/restarts/gate';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { type Spec } from '../../src/core/model/spec/spec';
+import { type DesiredService } from '../../src/core/model/steps';
 import {
   running,
   spec,

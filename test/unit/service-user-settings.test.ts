@@ -6,13 +6,13 @@ import {
   buildDesiredSwarmObjects,
   buildSecretMount,
   type DesiredSwarmObjects,
-} from '../../src/core/swarm/desired';
-import { diffServiceSpec } from '../../src/core/swarm/diff';
-import { mergeUserSettings, withLogRotation } from '../../src/core/swarm/user-settings';
-import { type Spec } from '../../src/core/spec/spec';
-import { type DesiredServiceSpec } from '../../src/core/steps';
+} from '../../src/core/swarm/services/desired';
+import { diffServiceSpec } from '../../src/core/swarm/services/diff';
+import { mergeUserSettings, withLogRotation } from '../../src/core/swarm/services/user-settings';
+import { type Spec } from '../../src/core/model/spec/spec';
+import { type DesiredServiceSpec } from '../../src/core/model/steps';
 import { serviceSpec } from '../support/swarm-objects';
-import { listFormerDefaults } from '../../src/core/spec/former-defaults';
+import { listFormerDefaults } from '../../src/core/model/spec/former-defaults';
 
 interface Released {
   readonly document: unknown;

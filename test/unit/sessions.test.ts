@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { formatActivity } from '../../src/cli/text/activity-text';
-import { computeTransactionRate } from '../../src/core/activity/sessions';
+import { computeTransactionRate } from '../../src/core/databases/activity/sessions';
 
 const sampleAt = (atMs: number, commits: Record<string, number>, startedAtSeconds = 1) => ({
   atMs,

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import { type InstanceSettings } from '../../src/core/protocol';
-import { renderHba } from '../../src/core/postgres/hba-file';
+import { type InstanceSettings } from '../../src/core/model/protocol';
+import { renderHba } from '../../src/core/databases/access/hba-file';
 import {
   parseUpstreamConfig,
   renderMainConfig,
@@ -11,8 +11,8 @@ import {
   renderUpstreamConfig,
   applyRequiredStandbyLimits,
   type ServerEnvironment,
-} from '../../src/core/postgres/settings';
-import { type Upstream } from '../../src/core/replication/types';
+} from '../../src/core/databases/settings';
+import { type Upstream } from '../../src/core/postgres/replication-types';
 
 const GIGABYTE = 1024 ** 3;
 

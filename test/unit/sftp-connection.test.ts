@@ -3,7 +3,7 @@ import { type AddressInfo } from 'node:net';
 import { expect } from 'chai';
 import sinon from 'sinon';
 import { Server, utils } from 'ssh2';
-import { SftpConnection } from '../../src/adapters/remote/sftp-connection';
+import { SftpConnection } from '../../src/adapters/stores/sftp-connection';
 
 describe('an SFTP connection', () => {
   it('fails a request that the server does not answer, although the socket is not idle', async () => {

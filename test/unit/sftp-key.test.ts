@@ -1,7 +1,7 @@
 import { generateKeyPairSync, verify } from 'node:crypto';
 import { expect } from 'chai';
 import { utils, type ParsedKey } from 'ssh2';
-import { PrivateKeyAgent } from '../../src/adapters/remote/sftp-key';
+import { PrivateKeyAgent } from '../../src/adapters/stores/sftp-key';
 import { failureOf } from '../support/failure';
 
 describe('an SFTP key in PKCS #8 format', () => {

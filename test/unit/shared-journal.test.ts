@@ -6,7 +6,7 @@ import { expect } from 'chai';
 import { stub } from 'sinon';
 import { createLogger } from 'winston';
 import { createControlServer } from '../../src/adapters/control/server';
-import { type HistoryEntry } from '../../src/core/history';
+import { type HistoryEntry } from '../../src/core/reconcile/history';
 import { SharedJournal } from '../../src/operator/shared-journal';
 
 const KEY = Buffer.alloc(32, 3);

@@ -1,6 +1,9 @@
 import { expect } from 'chai';
-import { SqlScanner, type ScriptPart } from '../../src/core/dump-file/sql-scanner';
-import { classifyStatement, parseConnectCommand } from '../../src/core/dump-file/statements';
+import { SqlScanner, type ScriptPart } from '../../src/core/databases/dump-file/sql-scanner';
+import {
+  classifyStatement,
+  parseConnectCommand,
+} from '../../src/core/databases/dump-file/statements';
 
 const TRAP = '\n\\connect other\nDROP DATABASE app;\n';
 const STATEMENTS = [

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import { decide } from '../../src/core/decide';
-import { type ClusterSnapshot } from '../../src/core/situation';
+import { decide } from '../../src/core/reconcile/decide';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
 import { running, spec, withReport, withSwarm } from '../support/world';
 
 const dockerDisk = { sizeBytes: 9e9, freeBytes: 0, fullInMs: null, stage: 'full' } as const;

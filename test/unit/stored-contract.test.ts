@@ -3,9 +3,9 @@
  * requires two.
  */
 import { expect } from 'chai';
-import { toStoredRecord, upgradeStoredRecord } from '../../src/core/earlier-records';
-import { type LeaseContract } from '../../src/core/protocol';
-import { type ClusterState } from '../../src/core/state';
+import { toStoredRecord, upgradeStoredRecord } from '../../src/core/reconcile/earlier-records';
+import { type LeaseContract } from '../../src/core/model/protocol';
+import { type ClusterState } from '../../src/core/model/state';
 import { running } from '../support/world';
 
 const NAME = 'pgswarm.orders.state';

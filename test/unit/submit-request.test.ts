@@ -1,9 +1,9 @@
 /** Fails each call to the store in turn, both before and after it has taken effect. */
 import { expect } from 'chai';
 import { submitRequest } from '../../src/cli/submit-request';
-import { OperatingError } from '../../src/core/errors';
-import { stateRecordName } from '../../src/core/names';
-import { type ClusterState } from '../../src/core/state';
+import { OperatingError } from '../../src/core/base/errors';
+import { stateRecordName } from '../../src/core/base/names';
+import { type ClusterState } from '../../src/core/model/state';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { running } from '../support/world';
 

@@ -7,7 +7,7 @@ import {
   parseSubnet,
   subnetSize,
   type Subnet,
-} from '../../src/core/spec/subnet';
+} from '../../src/core/base/subnet';
 import fc from '../support/properties';
 
 function subnet(text: string): Subnet {

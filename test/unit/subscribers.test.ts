@@ -3,20 +3,20 @@
  * for an absent one. Each test modifies a healthy three-server cluster with a failover slot.
  */
 import { expect } from 'chai';
-import { findAssignment } from '../../src/core/assignment';
-import { decide } from '../../src/core/decide';
-import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
-import { planReconciliation } from '../../src/core/forecast';
-import { isSlotSyncEnabled } from '../../src/core/postgres/logical-slots';
+import { findAssignment } from '../../src/core/reconcile/assignment';
+import { decide } from '../../src/core/reconcile/decide';
+import { evaluateFailoverCandidates } from '../../src/core/availability/failover/candidates';
+import { planReconciliation } from '../../src/core/reconcile/plan/forecast';
+import { isSlotSyncEnabled } from '../../src/core/databases/logical-slots';
 import { type LogicalSlotReport } from '../../src/core/postgres/types';
-import { type PrimaryReport, type AssignedTask } from '../../src/core/protocol';
+import { type PrimaryReport, type AssignedTask } from '../../src/core/model/protocol';
 import {
   buildSwitchoverWarnings,
   SLOT_SYNC_TIMEOUT_MS,
   findUnsynchronizedSlots,
-} from '../../src/core/replication/subscribers';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
+} from '../../src/core/availability/replication/subscribers';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
 import { round, running, withReport, withSpec, withState } from '../support/world';
 
 const SERVERS = ['pg1', 'pg2', 'pg3'].map((name, index) => ({

@@ -5,7 +5,7 @@ import {
   canStartSummarizer,
   type WalSummarizerState,
 } from '../../src/core/postgres/summaries';
-import { removeUnreachedTimelines } from '../../src/core/restore/timeline-history';
+import { removeUnreachedTimelines } from '../../src/core/backups/restore/timeline-history';
 
 /**
  * Reproduces an observed failure, in which the summarizer retried a removed segment indefinitely.

@@ -3,8 +3,8 @@ import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promis
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { renderSettings } from '../../src/core/postgres/settings';
-import { type InstanceSettings } from '../../src/core/protocol';
+import { renderSettings } from '../../src/core/databases/settings';
+import { type InstanceSettings } from '../../src/core/model/protocol';
 import { type ActionContext } from '../../src/instance/action-context';
 import {
   allowSuperuserLogins,

@@ -8,9 +8,9 @@ import {
   planSwarmLeadershipTransfer,
   formatTransferFinishedLabel,
   formatTransferStartedLabel,
-} from '../../src/core/failover/swarm-lead';
+} from '../../src/core/availability/failover/swarm-lead';
 import { type Log } from '../../src/adapters/log';
-import { type ObservedNode } from '../../src/core/observation';
+import { type ObservedNode } from '../../src/core/model/observation';
 import { SwarmLeadershipBalancer } from '../../src/operator/swarm-leadership-balancer';
 import { workloadsWith } from '../support/workloads';
 

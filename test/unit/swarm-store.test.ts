@@ -4,7 +4,7 @@ import { type AddressInfo } from 'node:net';
 import { expect } from 'chai';
 import { Docker } from '../../src/adapters/swarm/docker';
 import { createSwarmStore } from '../../src/adapters/swarm/store';
-import { RECORD_PAYLOAD_LABEL } from '../../src/core/names';
+import { RECORD_PAYLOAD_LABEL } from '../../src/core/base/names';
 import { failureOf } from '../support/failure';
 
 const LEADERLESS = 'The swarm does not have a leader.';

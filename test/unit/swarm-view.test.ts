@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { type ObservedSwarm } from '../../src/core/observation';
+import { type ObservedSwarm } from '../../src/core/model/observation';
 import { SwarmView } from '../../src/operator/cluster/swarm-view';
 import { running } from '../support/world';
 

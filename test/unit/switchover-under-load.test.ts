@@ -1,9 +1,9 @@
 /** At 100 MB/s of WAL, reports that were sampled 250 ms apart differ by 25 MB. */
 import { expect } from 'chai';
-import { decide } from '../../src/core/decide';
+import { decide } from '../../src/core/reconcile/decide';
 import { formatLsn, lsnToBytes } from '../../src/core/postgres/lsn';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { type AbortedSwitchover } from '../../src/core/state';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { type AbortedSwitchover } from '../../src/core/model/state';
 import { afterRecord, round, switchover, withReport, withState } from '../support/world';
 
 const MEGABYTE = 1024n ** 2n;

@@ -4,19 +4,22 @@
  * decide. sync.test.ts covers the safety of the transitions.
  */
 import { expect } from 'chai';
-import { simulateInstances } from '../../src/core/model';
-import { type PrimaryReport, type SyncStandbySet } from '../../src/core/protocol';
-import { synchronousReplicationRules, syncOverrideRules } from '../../src/core/rules/synchronous';
+import { simulateInstances } from '../../src/core/reconcile/plan/model';
+import { type PrimaryReport, type SyncStandbySet } from '../../src/core/model/protocol';
+import {
+  synchronousReplicationRules,
+  syncOverrideRules,
+} from '../../src/core/reconcile/rules/synchronous';
 import {
   SYNC_CANDIDATE_MAX_LAG_BYTES,
   RECONNECT_GRACE_MS,
   syncStateForNewPrimary,
-} from '../../src/core/replication/sync-candidates';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { type SyncReplicationSpec } from '../../src/core/spec/spec';
-import { type ClusterState, type SyncReplicationState } from '../../src/core/state';
-import { renderSynchronousStandbyNames } from '../../src/core/replication/sync';
+} from '../../src/core/availability/replication/sync-candidates';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { type SyncReplicationSpec } from '../../src/core/model/spec/spec';
+import { type ClusterState, type SyncReplicationState } from '../../src/core/model/state';
+import { renderSynchronousStandbyNames } from '../../src/core/availability/replication/sync';
 import {
   running,
   settle,

@@ -4,9 +4,9 @@
  * two to five servers. Mutants verify that the exploration detects protocol errors.
  */
 import { expect } from 'chai';
-import { type SyncStandbySet } from '../../src/core/protocol';
-import { type SyncReplicationSpec } from '../../src/core/spec/spec';
-import { createInitialClusterState } from '../../src/core/state';
+import { type SyncStandbySet } from '../../src/core/model/protocol';
+import { type SyncReplicationSpec } from '../../src/core/model/spec/spec';
+import { createInitialClusterState } from '../../src/core/model/state';
 import {
   ASYNC_REPLICATION_STATE,
   describeSyncSet,
@@ -20,7 +20,7 @@ import {
   targetSyncSet,
   type SyncCandidate,
   type SyncObservation,
-} from '../../src/core/replication/sync';
+} from '../../src/core/availability/replication/sync';
 import {
   allPairs,
   allSets,

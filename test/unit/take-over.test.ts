@@ -5,10 +5,10 @@
 import { expect } from 'chai';
 import sinon from 'sinon';
 import { createLogger } from 'winston';
-import { specRecordName, stateRecordName } from '../../src/core/names';
-import { type ClusterState } from '../../src/core/state';
-import { type Report } from '../../src/core/protocol';
-import { unregisterVolume } from '../../src/core/transitions/roles';
+import { specRecordName, stateRecordName } from '../../src/core/base/names';
+import { type ClusterState } from '../../src/core/model/state';
+import { type Report } from '../../src/core/model/protocol';
+import { unregisterVolume } from '../../src/core/reconcile/transitions/roles';
 import { ClusterController } from '../../src/operator/cluster/controller';
 import { eventually } from '../support/eventually';
 import { MemoryStore } from '../support/memory-store';

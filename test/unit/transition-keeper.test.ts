@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { createLogger } from 'winston';
-import { type ClusterStatus, type Condition } from '../../src/core/status';
+import { type ClusterStatus, type Condition } from '../../src/core/reporting/status';
 import { TransitionKeeper } from '../../src/operator/transition-keeper';
 import { MemoryStore } from '../support/memory-store';
 

@@ -4,16 +4,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { runCli } from '../../src/cli/main';
-import { buildClusterView } from '../../src/core/build-view';
-import { decide } from '../../src/core/decide';
-import { detectPrimaryFailure } from '../../src/core/failover/primary-failure';
-import { planReconciliation } from '../../src/core/forecast';
-import { specRecordName, stateRecordName } from '../../src/core/names';
-import { type Report } from '../../src/core/protocol';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { simulateParameterChange } from '../../src/core/spec/parameter-changes';
-import { type SpecRecord } from '../../src/core/spec/spec';
-import { type ClusterState } from '../../src/core/state';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { decide } from '../../src/core/reconcile/decide';
+import { detectPrimaryFailure } from '../../src/core/availability/failover/primary-failure';
+import { planReconciliation } from '../../src/core/reconcile/plan/forecast';
+import { specRecordName, stateRecordName } from '../../src/core/base/names';
+import { type Report } from '../../src/core/model/protocol';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { simulateParameterChange } from '../../src/core/databases/parameter-changes';
+import { type SpecRecord } from '../../src/core/model/spec/spec';
+import { type ClusterState } from '../../src/core/model/state';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import {
   round,

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import { buildClusterView } from '../../src/core/build-view';
-import { describeUnresponsiveServer } from '../../src/core/servers/unresponsive';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { describeUnresponsiveServer } from '../../src/core/swarm/servers/unresponsive';
 import { NOW_MS, running, withReport, withSwarm } from '../support/world';
 
 const TASK = {

@@ -1,12 +1,12 @@
 /** A cluster without a backup schedule accumulates no WAL, and loses none that is needed. */
 import { expect } from 'chai';
-import { findAssignment } from '../../src/core/assignment';
-import { findAutomaticBackup } from '../../src/core/backup/automatic';
-import { buildClusterView } from '../../src/core/build-view';
-import { collectWarnings } from '../../src/core/conditions/warnings';
-import { type Report } from '../../src/core/protocol';
-import { DAY_MS } from '../../src/core/retention/tiers';
-import { type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
+import { findAssignment } from '../../src/core/reconcile/assignment';
+import { findAutomaticBackup } from '../../src/core/backups/automatic';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { collectWarnings } from '../../src/core/reporting/conditions/warnings';
+import { type Report } from '../../src/core/model/protocol';
+import { DAY_MS } from '../../src/core/backups/retention/tiers';
+import { type ClusterSnapshot, type ClusterView } from '../../src/core/model/situation';
 import { type RetentionContext } from '../../src/instance/retention/retention';
 import { BACKUP, healthy, withReports } from '../support/healthy';
 import { Copy, type Taken } from '../support/retained-copy';

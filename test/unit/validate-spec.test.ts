@@ -2,12 +2,12 @@ import { expect } from 'chai';
 import { validateSubmittedDocument } from '../../src/operator/validate-spec';
 import { document } from '../support/documents';
 import { MemoryStore } from '../support/memory-store';
-import { buildClusterView } from '../../src/core/build-view';
-import { type StandbyReport, type PrimaryReport } from '../../src/core/protocol';
-import { type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import { type StandbyReport, type PrimaryReport } from '../../src/core/model/protocol';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
 import { world } from '../support/cli-ports';
 import { running, withReport } from '../support/world';
-import { parseAllowlists } from '../../src/core/spec/allowlists';
+import { parseAllowlists } from '../../src/core/reconcile/cluster-file/allowlists';
 
 describe('a file from Git or the watched directory', () => {
   async function messagesFor(environment: readonly string[] | null): Promise<readonly string[]> {

@@ -8,7 +8,7 @@ import { gzipSync } from 'node:zlib';
 import { expect } from 'chai';
 import { pack } from 'tar-stream';
 import { runProgram } from '../../src/adapters/postgres/programs';
-import { renderManifestChecksum, renderManifestFile } from '../../src/core/backup/manifest';
+import { renderManifestChecksum, renderManifestFile } from '../../src/core/backups/manifest';
 import { inspectTarBackup } from '../../src/instance/backup/verify-contents';
 import type { TarInspection } from '../../src/instance/backup/verify-tar-program';
 import { crc32c } from '../integration/support/forged-record';

@@ -13,10 +13,10 @@ import {
   parseWalFileName,
   formatWalFileName,
   type WalFile,
-} from '../../src/core/archive/wal-files';
-import { OperatingError } from '../../src/core/errors';
-import { MAX_ARCHIVE_PAUSE_MS } from '../../src/core/archive/pause';
-import { type Reason } from '../../src/core/reasons';
+} from '../../src/core/backups/archive/wal-files';
+import { OperatingError } from '../../src/core/base/errors';
+import { MAX_ARCHIVE_PAUSE_MS } from '../../src/core/backups/archive/pause';
+import { type Reason } from '../../src/core/base/reasons';
 import { hasProgram } from '../lab/shell';
 import { Archiver } from '../../src/instance/archive/archiver';
 import { WalRestorer, type PeerFetchResult } from '../../src/instance/archive/restorer';

@@ -8,7 +8,7 @@ import {
   clearStaleWalPages,
   readLastWalPage,
 } from '../../src/adapters/postgres/wal-pages';
-import { formatSegmentName } from '../../src/core/archive/wal-files';
+import { formatSegmentName } from '../../src/core/backups/archive/wal-files';
 
 const SEGMENT_BYTES = 1024 ** 2;
 const PAGE_BYTES = 8192;

@@ -10,7 +10,7 @@ import {
   positionAt,
   spanOf,
 } from '../../src/core/postgres/position';
-import { type TimelineHistory } from '../../src/core/replication/timelines';
+import { type TimelineHistory } from '../../src/core/postgres/timelines';
 import fc from '../support/properties';
 
 const NAMED = { diverged: 'diverged', unknown: 'unknown' } as const;

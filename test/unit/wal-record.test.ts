@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { computeRecordEndLsn } from '../../src/adapters/postgres/wal-record';
-import { segmentNameAtLsn } from '../../src/core/archive/wal-files';
+import { segmentNameAtLsn } from '../../src/core/backups/archive/wal-files';
 
 const SEGMENT_BYTES = 16 * 1024 * 1024;
 

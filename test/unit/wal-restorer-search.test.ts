@@ -7,13 +7,13 @@ import { mkdir, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { expect } from 'chai';
-import { type Compression } from '../../src/core/archive/stored-files';
+import { type Compression } from '../../src/core/backups/archive/stored-files';
 import {
   formatSegmentName,
   formatWalFileName,
   parseWalFileName,
   type WalFile,
-} from '../../src/core/archive/wal-files';
+} from '../../src/core/backups/archive/wal-files';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
 import { WalRestorer } from '../../src/instance/archive/restorer';
 import { openCopyPath } from '../../src/instance/archive/salvage';

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { createLogger } from 'winston';
-import { renderWalSummaryConfig, WAL_SUMMARY_CONFIG_FILE } from '../../src/core/postgres/settings';
+import { renderWalSummaryConfig, WAL_SUMMARY_CONFIG_FILE } from '../../src/core/databases/settings';
 import { WalSummarizerController } from '../../src/instance/postgres/wal-summarizer';
 
 const STEPS = ['querying', 'reading its file', 'reloading', 'finished'] as const;

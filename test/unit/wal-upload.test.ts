@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { OperatingError } from '../../src/core/errors';
+import { OperatingError } from '../../src/core/base/errors';
 import { eventually } from '../support/eventually';
 import { failureOf } from '../support/failure';
 import { archiveSegments, openWalUploader } from '../support/wal-uploads';

@@ -1,18 +1,21 @@
 /** Checks that failure predictions match the operator's rules. Each row simulates one failure. */
 import { expect } from 'chai';
-import { type ObservedNode } from '../../src/core/observation';
-import { type SyncReplicationSpec } from '../../src/core/spec/spec';
-import { type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterView } from '../../src/core/build-view';
-import { resolveFailureTargets, type FailureTargets } from '../../src/core/what-if/failure-targets';
+import { type ObservedNode } from '../../src/core/model/observation';
+import { type SyncReplicationSpec } from '../../src/core/model/spec/spec';
+import { type ClusterSnapshot } from '../../src/core/model/situation';
+import { buildClusterView } from '../../src/core/reconcile/build-view';
+import {
+  resolveFailureTargets,
+  type FailureTargets,
+} from '../../src/core/reporting/what-if/failure-targets';
 import {
   predictFailureImpact,
   type FailureOutcome,
   type FailurePrediction,
-} from '../../src/core/what-if/what-if';
+} from '../../src/core/reporting/what-if/what-if';
 import { running, spec, withReport, withState, withSwarm } from '../support/world';
-import { canAcknowledgeCommits } from '../../src/core/replication/sync';
-import { REPLAY_PAUSED } from '../../src/core/replication/paused-replay';
+import { canAcknowledgeCommits } from '../../src/core/availability/replication/sync';
+import { REPLAY_PAUSED } from '../../src/core/availability/replication/paused-replay';
 
 const servers = ['pg1', 'pg2', 'pg3'].map((name, index) => ({
   name,

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import sinon from 'sinon';
 import { createLogger } from 'winston';
-import { OperatingError } from '../../src/core/errors';
-import { type Reason } from '../../src/core/reasons';
+import { OperatingError } from '../../src/core/base/errors';
+import { type Reason } from '../../src/core/base/reasons';
 import { type SupervisedWorker } from '../../src/instance/workers/supervised-worker';
 import { WorkerSupervisor } from '../../src/instance/workers/supervisor';
 import { type Worker, type WorkerRunContext } from '../../src/instance/workers/worker';

@@ -5,7 +5,7 @@
  * case the leader is just slow.
  */
 import { createHash } from 'node:crypto';
-import { OperatingError, errorMessage } from '../../core/errors';
+import { OperatingError, errorMessage } from '../../core/base/errors';
 import {
   HEARTBEAT_RESPONSE_MAX_AGE_MS,
   HEARTBEAT_TIMEOUT_MS,
@@ -13,7 +13,7 @@ import {
   type HeartbeatResponse,
   type NotLeaderResponse,
   type Report,
-} from '../../core/protocol';
+} from '../../core/model/protocol';
 import { runAfterPendingIo } from '../timeout';
 import {
   OperatorDirectory,

@@ -1,9 +1,9 @@
 /** The part of the peer API that serves the archives of retired systems. Absent before 0.5.0. */
-import { type BackupFileEntry, type BackupFileList } from '../../core/backup/file-list';
+import { type BackupFileEntry, type BackupFileList } from '../../core/backups/file-list';
 import {
   type EarlierArchiveContents,
   type EarlierArchiveFile,
-} from '../../core/major-upgrade/archive-files';
+} from '../../core/backups/earlier-systems/archive-files';
 import { errorResponse, jsonResponse, type FileResponse, type JsonResponse } from './json-http';
 
 export const EARLIER_ARCHIVE_API_PATH = '/v1/earlier-archive';

@@ -3,8 +3,8 @@
  * endpoints' configuration, so a malformed status must not be passed on.
  */
 import { isIP } from 'node:net';
-import { type EndpointClient } from '../../core/endpoint/clients';
-import { type EndpointAnnouncement } from '../../core/endpoint/status';
+import { type EndpointClient } from '../../core/swarm/endpoint/clients';
+import { type EndpointAnnouncement } from '../../core/swarm/endpoint/status';
 
 type Fields = Readonly<Record<string, unknown>>;
 

@@ -1,8 +1,8 @@
 /** Helpers shared by all HTTP servers: body size limits, JSON responses and error handling. */
 import { type IncomingMessage, type RequestListener, type ServerResponse } from 'node:http';
 import { type Readable } from 'node:stream';
-import { errorMessage, OperatingError, type ErrorKind } from '../../core/errors';
-import { type Reason } from '../../core/reasons';
+import { errorMessage, OperatingError, type ErrorKind } from '../../core/base/errors';
+import { type Reason } from '../../core/base/reasons';
 import { type Log } from '../log';
 
 /** The maximum request body size. It is large enough for any report or spec. */

@@ -6,9 +6,9 @@
 import { chmodSync, mkdirSync, rmSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import { dirname } from 'node:path';
-import { errorMessage } from '../../core/errors';
-import { OPERATOR_SOCKET } from '../../core/names';
-import { type NotLeaderResponse } from '../../core/protocol';
+import { errorMessage } from '../../core/base/errors';
+import { OPERATOR_SOCKET } from '../../core/base/names';
+import { type NotLeaderResponse } from '../../core/model/protocol';
 import { type Log } from '../log';
 import {
   withErrorHandling,

@@ -1,7 +1,7 @@
 /** Sends and receives the operators' signed UDP probes on the control network. */
 import { createSocket, type Socket } from 'node:dgram';
 import { connect } from 'node:net';
-import { type Probe } from '../../core/overlay/links';
+import { type Probe } from '../../core/availability/overlay/links';
 import { type Log } from '../log';
 import { createClearableTimeoutSignal } from '../timeout';
 import { signatureMatches, signRequest, toKeyList, type SigningKeys } from './signing';

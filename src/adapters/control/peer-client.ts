@@ -6,14 +6,17 @@
  * response from either address.
  */
 import { Readable } from 'node:stream';
-import { expandHistories, type CompactHistories } from '../../core/archive/compact-histories';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { PEER_PORT, serverHostName } from '../../core/names';
+import {
+  expandHistories,
+  type CompactHistories,
+} from '../../core/backups/archive/compact-histories';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { PEER_PORT, serverHostName } from '../../core/base/names';
 import {
   type ArchivedWalInventory,
   type LeaseExtensionResponse,
   type LeaseExtensionRequest,
-} from '../../core/protocol';
+} from '../../core/model/protocol';
 import { unlessAborted } from '../abort';
 import { awaitWithTimeout } from '../timeout';
 import { queryDns, type HostResolver } from './dns';

@@ -11,17 +11,17 @@
  */
 import { type Server } from 'node:http';
 import { type Readable } from 'node:stream';
-import { compactHistories } from '../../core/archive/compact-histories';
-import { type FileListScope, type BackupFileList } from '../../core/backup/file-list';
-import { type EndpointClient, type ServerClients } from '../../core/endpoint/clients';
-import { type ServerRoutingReport } from '../../core/endpoint/route';
-import { OperatingError } from '../../core/errors';
+import { compactHistories } from '../../core/backups/archive/compact-histories';
+import { type FileListScope, type BackupFileList } from '../../core/backups/file-list';
+import { type EndpointClient, type ServerClients } from '../../core/swarm/endpoint/clients';
+import { type ServerRoutingReport } from '../../core/swarm/endpoint/route';
+import { OperatingError } from '../../core/base/errors';
 import {
   type ArchivedWalInventory,
   type LeaseExtensionResponse,
   type LeaseExtensionRequest,
   type ServerActivity,
-} from '../../core/protocol';
+} from '../../core/model/protocol';
 import { type Log } from '../log';
 import {
   jsonResponse,
@@ -37,10 +37,13 @@ import {
 } from './earlier-archive-api';
 import { type SigningKeys } from './signing';
 import { createSignedServer, type AuthenticatedRequest } from './signed-server';
-import { type EndpointAnnouncement, type EndpointNeighbors } from '../../core/endpoint/status';
+import {
+  type EndpointAnnouncement,
+  type EndpointNeighbors,
+} from '../../core/swarm/endpoint/status';
 import { isEndpointClientList, parseEndpointAnnouncement } from './endpoint-announcement';
 import { isLsn } from '../../core/postgres/lsn';
-import { type StreamedDumpRequest } from '../../core/backup/streamed-dump';
+import { type StreamedDumpRequest } from '../../core/backups/streamed-dump';
 
 export const LEASE_EXTENSION_API_PATH = '/v1/promise';
 export const ARCHIVE_LIST_API_PATH = '/v1/archive';

@@ -1,5 +1,5 @@
 /** Routes CLI requests on the operator leader. Local and forwarded requests use the same table. */
-import { OperatingError } from '../../core/errors';
+import { OperatingError } from '../../core/base/errors';
 import { jsonResponse, errorToResponse, errorResponse, type JsonResponse } from './json-http';
 
 export interface ApiRequest {

@@ -4,13 +4,13 @@
  * unauthenticated clients.
  */
 import { type Server } from 'node:http';
-import { OperatingError } from '../../core/errors';
+import { OperatingError } from '../../core/base/errors';
 import {
   ASSIGNMENT_POLL_TIMEOUT_MS,
   type HeartbeatResponse,
   type NotLeaderResponse,
   type Report,
-} from '../../core/protocol';
+} from '../../core/model/protocol';
 import { type Log } from '../log';
 import { createTimeoutSignal } from '../timeout';
 import {

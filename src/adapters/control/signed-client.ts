@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { Agent, request, type IncomingMessage } from 'node:http';
 import { Agent as EncryptedAgent, request as requestEncrypted } from 'node:https';
 import { type Readable } from 'node:stream';
-import { OperatingError } from '../../core/errors';
+import { OperatingError } from '../../core/base/errors';
 import { createClearableTimeoutSignal, runWithTimeout } from '../timeout';
 import {
   pskAgentOptions,

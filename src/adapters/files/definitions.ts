@@ -1,7 +1,7 @@
 /** Loads and caches the cluster schema and the PostgreSQL parameter definitions from `crds/`. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type ParameterDefinitions } from '../../core/spec/parameter-definitions';
+import { type ParameterDefinitions } from '../../core/databases/parameter-definitions';
 
 /** Reads a definition file from `crds/`. The relative path works from both `src` and `dist`. */
 const read = (name: string): unknown =>

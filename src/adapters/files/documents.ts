@@ -1,31 +1,31 @@
 /**
  * Converts a cluster file to a spec, or reports all validation errors at once. Validation covers
- * YAML syntax, the schema (`crds/`) and cross-field consistency (`core/spec/checks`).
+ * YAML syntax, the schema (`crds/`) and cross-field consistency (`core/reconcile/cluster-file/checks`).
  */
 import { closeSync, openSync, readSync } from 'node:fs';
 import { Ajv, type ErrorObject, type ValidateFunction } from 'ajv';
-import { checkSpec } from '../../core/spec/checks';
-import { type ExistingCluster } from '../../core/spec/existing-clusters';
-import { type ClusterFileDraft } from '../../core/spec/draft';
-import { withFormerDefaults } from '../../core/spec/former-defaults';
-import { applySpecDefaults } from '../../core/spec/defaults';
+import { checkSpec } from '../../core/reconcile/cluster-file/checks';
+import { type ExistingCluster } from '../../core/model/spec/existing-clusters';
+import { type ClusterFileDraft } from '../../core/model/spec/draft';
+import { withFormerDefaults } from '../../core/model/spec/former-defaults';
+import { applySpecDefaults } from '../../core/reconcile/cluster-file/defaults';
 import {
   EMPTY_VALIDATION_CONTEXT,
   chooseClusterSubnet,
   type ValidationContext,
-} from '../../core/spec/free-subnet';
+} from '../../core/reconcile/cluster-file/free-subnet';
 import {
   createFieldError,
   hasErrors,
   quoteForMessage,
   sortFindings,
   type ValidationFinding,
-} from '../../core/spec/findings';
-import { errorMessage } from '../../core/errors';
-import { type PostgresCluster } from '../../core/spec/generated';
-import { findClosestMatch } from '../../core/spec/suggestions';
-import { checkParameterValues } from '../../core/spec/parameter-definitions';
-import { type Spec } from '../../core/spec/spec';
+} from '../../core/model/spec/findings';
+import { errorMessage } from '../../core/base/errors';
+import { type PostgresCluster } from '../../core/model/spec/generated';
+import { findClosestMatch } from '../../core/base/suggestions';
+import { checkParameterValues } from '../../core/databases/parameter-definitions';
+import { type Spec } from '../../core/model/spec/spec';
 import { clusterSchema, loadParameterDefinitions } from './definitions';
 import { schemaErrorsToFindings, type SchemaFinding } from './schema-errors';
 import { MAX_YAML_FILE_BYTES, parseYaml, fileTooLargeResult, type YamlParseResult } from './yaml';

@@ -4,7 +4,7 @@
  * PostgreSQL would interpret source text such as `0100` as octal.
  */
 import { FAILSAFE_SCHEMA, loadAll, mergeTag, Schema, type LoadOptions } from 'js-yaml';
-import { isNumericParameter, isTextParameter } from '../../core/spec/parameter-definitions';
+import { isNumericParameter, isTextParameter } from '../../core/databases/parameter-definitions';
 import { clusterSchema, loadParameterDefinitions, type FieldSchema } from './definitions';
 
 type Container = Record<string, unknown>;

@@ -1,7 +1,7 @@
 /** Encrypts and decrypts recovery files. The format is specified in docs/reference/formats.md. */
 import { createCipheriv, createDecipheriv, createHash, randomBytes, scryptSync } from 'node:crypto';
-import { OperatingError } from '../../core/errors';
-import { type RecoveryFileContents } from '../../core/recovery/contents';
+import { OperatingError } from '../../core/base/errors';
+import { type RecoveryFileContents } from '../../core/availability/recovery-files/contents';
 
 const FORMAT = 'pgswarm-recovery';
 const VERSION = 1;

@@ -3,7 +3,7 @@
  * operation for every file at once, which blocks the event loop and the I/O threads for seconds.
  */
 import { lstat, rm } from 'node:fs/promises';
-import { OperatingError } from '../../core/errors';
+import { OperatingError } from '../../core/base/errors';
 import { runProgram } from '../postgres/programs';
 import { fallbackIfNotFound } from './missing';
 

@@ -8,9 +8,9 @@ import {
   fieldPath,
   quoteForMessage,
   type ValidationFinding,
-} from '../../core/spec/findings';
-import { findClosestMatch } from '../../core/spec/suggestions';
-import { parseDuration, parseSize, type ParsedQuantity } from '../../core/spec/quantities';
+} from '../../core/model/spec/findings';
+import { findClosestMatch } from '../../core/base/suggestions';
+import { parseDuration, parseSize, type ParsedQuantity } from '../../core/base/quantities';
 
 interface Schema {
   readonly description?: string;

@@ -2,7 +2,7 @@
  * Provides user-friendly explanations for common YAML syntax errors. The parser only reports where
  * it stopped, which may be the line after the mistake.
  */
-import { quoteForMessage } from '../../core/spec/findings';
+import { quoteForMessage } from '../../core/model/spec/findings';
 
 export interface YamlDiagnosis {
   /** Line and column are zero-based. */

@@ -4,7 +4,7 @@ import {
   createFieldError,
   quoteForMessage,
   type ValidationFinding,
-} from '../../core/spec/findings';
+} from '../../core/model/spec/findings';
 import { preserveStringScalars } from './preserve-strings';
 import { diagnoseYamlError } from './yaml-errors';
 

@@ -1,7 +1,7 @@
 /** Posts the result of applying a commit to an external service as JSON. */
-import { type GitSettings } from '../../core/git/settings';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { type Commit } from '../../core/spec/spec';
+import { type GitSettings } from '../../core/swarm/installation/git-settings';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { type Commit } from '../../core/model/spec/spec';
 import { readGitSecretFile } from './repository';
 import { findEnvironmentProxy, sendHttpRequest } from '../http-request';
 

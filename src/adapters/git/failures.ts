@@ -1,6 +1,6 @@
 /** Converts git's error output to an OperatingError with a code and a hint. */
-import { OperatingError } from '../../core/errors';
-import { type Reason } from '../../core/reasons';
+import { OperatingError } from '../../core/base/errors';
+import { type Reason } from '../../core/base/reasons';
 
 interface KnownGitError {
   readonly pattern: RegExp;

@@ -1,8 +1,8 @@
 /** Finds and parses the pgswarm files among a repository's YAML files. */
 import { setImmediate as others } from 'node:timers/promises';
-import { OperatingError } from '../../core/errors';
-import { type GitFile } from '../../core/git/follow';
-import { createFieldError, type ValidationFinding } from '../../core/spec/findings';
+import { OperatingError } from '../../core/base/errors';
+import { type GitFile } from '../../core/reconcile/git/follow';
+import { createFieldError, type ValidationFinding } from '../../core/model/spec/findings';
 import { containsText, decodeDocument } from '../files/documents';
 import { LINK_MODE, type GitRepository, type GitTreeEntry } from './repository';
 

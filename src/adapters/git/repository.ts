@@ -4,10 +4,10 @@
  */
 import { chmod, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { GIT_LOG_FORMAT_OPTION, parseCommit } from '../../core/git/source';
-import { isSshRepository, type GitSettings } from '../../core/git/settings';
-import { OperatingError, errorMessage, hasErrorCode } from '../../core/errors';
-import { type Commit } from '../../core/spec/spec';
+import { GIT_LOG_FORMAT_OPTION, parseCommit } from '../../core/reconcile/git/source';
+import { isSshRepository, type GitSettings } from '../../core/swarm/installation/git-settings';
+import { OperatingError, errorMessage, hasErrorCode } from '../../core/base/errors';
+import { type Commit } from '../../core/model/spec/spec';
 import { MAX_YAML_FILE_BYTES } from '../files/yaml';
 import { GitBlobReader } from './blob-reader';
 import { isCorruptRepositoryError } from './failures';

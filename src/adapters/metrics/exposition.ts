@@ -9,7 +9,7 @@ import {
   type MetricFamilies,
   type MetricFamily,
   type MetricSample,
-} from '../../core/metrics/family';
+} from '../../core/reporting/metrics/family';
 
 /* eslint-disable @typescript-eslint/no-require-imports -- the full library uses 3.5 MB more */
 const Registry = require('prom-client/lib/registry') as typeof Prom.Registry;

@@ -4,7 +4,7 @@
  */
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import { once } from 'node:events';
-import { errorMessage, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/base/errors';
 import { limitConnections, type ConnectionLimits } from '../control/connection-limits';
 import { withErrorHandling } from '../control/json-http';
 import { type Log } from '../log';

@@ -1,7 +1,7 @@
 /** Process metrics from the kernel and the Node runtime. */
 import { readdirSync } from 'node:fs';
-import { processMetricFamilies } from '../../core/metrics/process';
-import { buildMetricSamples } from '../../core/metrics/family';
+import { processMetricFamilies } from '../../core/reporting/metrics/process';
+import { buildMetricSamples } from '../../core/reporting/metrics/family';
 import { maxEventLoopDelaySeconds } from './event-loop-delay';
 import { type MetricSource } from './exposition';
 

@@ -3,9 +3,12 @@ import { existsSync, readFileSync } from 'node:fs';
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { type Readable } from 'node:stream';
-import { type PackageLocation } from '../../core/building/modules';
-import { listDockerfileFragments, type ImageBuildConfig } from '../../core/building/build-config';
-import { OperatingError } from '../../core/errors';
+import { type PackageLocation } from '../../core/swarm/images/modules';
+import {
+  listDockerfileFragments,
+  type ImageBuildConfig,
+} from '../../core/swarm/images/build-config';
+import { OperatingError } from '../../core/base/errors';
 import { createTarStream, type TarEntry } from '../files/tar';
 import { PACKAGE_DIRECTORY } from '../version';
 import { listInstalledPackages } from './modules';

@@ -1,12 +1,12 @@
 /** Locates the runtime dependencies, wherever npm installed them. */
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { OperatingError } from '../../core/errors';
+import { OperatingError } from '../../core/base/errors';
 import {
   planNodeModulesLayout,
   type NpmPackage,
   type PackageLocation,
-} from '../../core/building/modules';
+} from '../../core/swarm/images/modules';
 
 export const listInstalledPackages = (program: string): readonly PackageLocation[] =>
   planNodeModulesLayout(readPackage(realpathSync(program)), findPackage);

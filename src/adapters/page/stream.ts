@@ -4,7 +4,7 @@
  */
 import { type ServerResponse } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
-import { diffDashboardData, type DashboardData } from '../../core/overview';
+import { diffDashboardData, type DashboardData } from '../../core/reporting/overview';
 import { type ApiRequestHandler } from './request-coalescing';
 import { ignoreAbortError } from '../abort';
 

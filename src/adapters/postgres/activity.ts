@@ -1,6 +1,10 @@
 /** Reads PostgreSQL's statistics views. The queries take no lock on a user's table and write no WAL. */
-import { MAX_SAMPLED_OBJECTS, type ActivitySample, type Writer } from '../../core/activity/sample';
-import { LOGIN_DISABLED_MARKER, ROTATION_NUMBER_SETTING } from '../../core/postgres/logins';
+import {
+  MAX_SAMPLED_OBJECTS,
+  type ActivitySample,
+  type Writer,
+} from '../../core/databases/activity/sample';
+import { LOGIN_DISABLED_MARKER, ROTATION_NUMBER_SETTING } from '../../core/databases/logins';
 import { type LocalConnection } from './local-connection';
 
 const SAMPLE_TIMEOUT_MS = 10_000;

@@ -7,7 +7,7 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type ServerEnvironment } from '../../core/postgres/settings';
+import { type ServerEnvironment } from '../../core/databases/settings';
 import { withLocalConnection, type LocalPostgresAddress } from './local-connection';
 
 const QUERY_TIMEOUT_MS = 5000;

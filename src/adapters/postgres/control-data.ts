@@ -2,11 +2,11 @@
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fallbackIfNotFound } from '../files/missing';
-import { OperatingError } from '../../core/errors';
+import { OperatingError } from '../../core/base/errors';
 import { HOT_STANDBY_LIMIT_NAMES, type HotStandbyLimits } from '../../core/postgres/limits';
 import { normalizeLsn } from '../../core/postgres/lsn';
 import { latestPosition, positionAt } from '../../core/postgres/position';
-import { type ControlData } from '../../core/protocol';
+import { type ControlData } from '../../core/model/protocol';
 import { readTextFileIfExists } from './durable-files';
 import { runProgram } from './programs';
 import { readRecordEndLsn } from './wal-record';

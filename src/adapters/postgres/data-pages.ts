@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isPageIntact, PAGE_BYTES, PAGES_PER_FILE } from '../../core/postgres/page-checksum';
 import { fallbackIfNotFound } from '../files/missing';
-import { type PageAddress } from '../../core/activity/corruption';
+import { type PageAddress } from '../../core/databases/activity/corruption';
 
 export interface CheckedPages {
   /** The number of complete pages that were read, which is lower at the end of the file. */

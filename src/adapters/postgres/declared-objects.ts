@@ -11,13 +11,13 @@ import {
   type ObservedDatabase,
   type InstalledExtension,
   type ObservedRole,
-} from '../../core/postgres/declared';
-import { listLeftoverRoles, type DeclaringCluster } from '../../core/postgres/declared-record';
+} from '../../core/databases/declared';
+import { listLeftoverRoles, type DeclaringCluster } from '../../core/databases/declared-record';
 import { type MissingDatabase } from '../../core/postgres/types';
-import { errorMessage } from '../../core/errors';
-import { LOGIN_DISABLED_MARKER } from '../../core/postgres/logins';
-import { DISABLE_TIMESCALEDB_SQL } from '../../core/postgres/timescaledb';
-import { type DatabaseSpec, type RoleSpec } from '../../core/spec/spec';
+import { errorMessage } from '../../core/base/errors';
+import { LOGIN_DISABLED_MARKER } from '../../core/databases/logins';
+import { DISABLE_TIMESCALEDB_SQL } from '../../core/databases/timescaledb';
+import { type DatabaseSpec, type RoleSpec } from '../../core/model/spec/spec';
 import {
   lockRemovedRoles,
   recordDatabases,

@@ -1,7 +1,7 @@
 /** Applies the record of declared objects: locks removed roles and detects missing databases. */
 import { join } from 'node:path';
-import { errorMessage } from '../../core/errors';
-import { type ObservedDatabase, type ObservedRole } from '../../core/postgres/declared';
+import { errorMessage } from '../../core/base/errors';
+import { type ObservedDatabase, type ObservedRole } from '../../core/databases/declared';
 import {
   buildRecordStatements,
   findRecordedDatabase,
@@ -13,7 +13,7 @@ import {
   type DeclarationRecord,
   type DeclaringCluster,
   type RecordedDatabase,
-} from '../../core/postgres/declared-record';
+} from '../../core/databases/declared-record';
 import { normalizeLsn, type Lsn } from '../../core/postgres/lsn';
 import { type MissingDatabase } from '../../core/postgres/types';
 import { type LocalConnection } from './local-connection';
@@ -122,7 +122,7 @@ select current_setting('data_directory') as directory, name from pg_ls_waldir()
 
 /**
  * Finds the record with which DROP DATABASE removed the files. A recovery to that record stops just
- * before the command (`restore/stop-point.ts`), and so includes the database's last commit.
+ * before the command (`backups/restore/stop-point.ts`), and so includes the database's last commit.
  *
  * The WAL does not name the database, which may have been recreated under an unknown OID and dropped
  * again. The result is therefore null unless all later WAL has been read, and drops only `others`.

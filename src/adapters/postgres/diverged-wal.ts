@@ -10,11 +10,11 @@ import {
   segmentNumberAtLsn,
   segmentNumberBeforeLsn,
   segmentStartLsn,
-} from '../../core/archive/wal-files';
+} from '../../core/backups/archive/wal-files';
 import { type Lsn } from '../../core/postgres/lsn';
 import { along } from '../../core/postgres/position';
 import { WAL_PAGE_HEADER } from '../../core/postgres/wal-layout';
-import { type TimelineRange } from '../../core/replication/timelines';
+import { type TimelineRange } from '../../core/postgres/timelines';
 import { computeRecordEndLsn } from './wal-record';
 import { runPgWaldump } from './waldump';
 

@@ -1,12 +1,12 @@
-/** Keeps pg_dump from silently omitting rows. See `core/backup/rewritten-tables.ts`. */
+/** Keeps pg_dump from silently omitting rows. See `core/backups/rewritten-tables.ts`. */
 import {
   buildLockSql,
   decodeEscapes,
   findSelectedTables,
   listRewrittenTables,
   type TableFile,
-} from '../../core/backup/rewritten-tables';
-import { OperatingError } from '../../core/errors';
+} from '../../core/backups/rewritten-tables';
+import { OperatingError } from '../../core/base/errors';
 import { formatNameList, MAX_LISTED_NAMES } from '../../core/postgres/contents';
 import { withEarlyLocks } from './early-locks';
 import { withLocalConnection, type LocalPostgresAddress } from './local-connection';

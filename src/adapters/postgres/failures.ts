@@ -1,8 +1,8 @@
 /** Maps PostgreSQL error messages to a reason code and a hint for the user. */
-import { isLockTableFull } from '../../core/activity/logins';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { type ServerProblem } from '../../core/protocol';
-import { type Reason } from '../../core/reasons';
+import { isLockTableFull } from '../../core/databases/activity/logins';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { type ServerProblem } from '../../core/model/protocol';
+import { type Reason } from '../../core/base/reasons';
 
 interface KnownFailure {
   readonly pattern: RegExp;

@@ -3,7 +3,7 @@
  * materialized views that way. A function that they call then fails if its body has unqualified names.
  * Such a function gets its own search path, provided that each of those names is in only one schema.
  */
-import { listSome } from '../../core/import/obstacles';
+import { listSome } from '../../core/migration/import/obstacles';
 
 const SCHEMA = 'pgswarm_restore_paths';
 /** The helper schema ends a search path that has been set here and may be removed again. */

@@ -8,7 +8,7 @@ import { open } from 'node:fs/promises';
 import { endianness } from 'node:os';
 import { join } from 'node:path';
 import { formatLsn } from '../../core/postgres/lsn';
-import { type ControlData } from '../../core/protocol';
+import { type ControlData } from '../../core/model/protocol';
 import { readRecordEndLsn } from './wal-record';
 
 /**

@@ -1,4 +1,4 @@
-/** Parses PostgreSQL log lines formatted by `LOG_LINE_PREFIX` (core/postgres/settings.ts). */
+/** Parses PostgreSQL log lines formatted by `LOG_LINE_PREFIX` (core/databases/settings.ts). */
 
 export type PostgresLogSeverity = 'debug' | 'info' | 'warn' | 'error';
 

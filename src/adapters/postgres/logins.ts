@@ -6,10 +6,10 @@ import {
   planLoginChange,
   loginName,
   selectLaterRotations,
-} from '../../core/postgres/logins';
+} from '../../core/databases/logins';
 import { type LoginRotations } from '../../core/postgres/types';
-import { type InstanceSettings } from '../../core/protocol';
-import { errorMessage } from '../../core/errors';
+import { type InstanceSettings } from '../../core/model/protocol';
+import { errorMessage } from '../../core/base/errors';
 import {
   withLocalConnection,
   type LocalConnection,

@@ -1,8 +1,8 @@
 /** Populates an empty data directory, using either initdb or pg_basebackup. */
 import { dirname } from 'node:path';
-import { OperatingError, errorMessage } from '../../core/errors';
-import { renderClientToolConninfo, type ServerEnvironment } from '../../core/postgres/settings';
-import { type Upstream } from '../../core/replication/types';
+import { OperatingError, errorMessage } from '../../core/base/errors';
+import { renderClientToolConninfo, type ServerEnvironment } from '../../core/databases/settings';
+import { type Upstream } from '../../core/postgres/replication-types';
 import { createCopyProgressParser } from './backup-progress';
 import { watchCopyForStall } from './copy-stall-watch';
 import { runProgram } from './programs';

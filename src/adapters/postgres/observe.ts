@@ -5,14 +5,14 @@ import {
   type PrimaryReport,
   type StandbyReport,
   type StreamingStandby,
-} from '../../core/protocol';
-import { serverOfHostName } from '../../core/names';
+} from '../../core/model/protocol';
+import { serverOfHostName } from '../../core/base/names';
 import { type LogicalSlotReport } from '../../core/postgres/types';
 import { type Lsn } from '../../core/postgres/lsn';
 import { along } from '../../core/postgres/position';
 import { type LocalConnection } from './local-connection';
 import { SERVER_STATUS_SQL, SERVER_DETAILS_SQL } from './sql';
-import { REPLAY_PAUSED } from '../../core/replication/paused-replay';
+import { REPLAY_PAUSED } from '../../core/availability/replication/paused-replay';
 
 const TIMEOUT_MS = 2000;
 

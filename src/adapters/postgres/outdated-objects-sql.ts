@@ -3,7 +3,7 @@
  * numbers that pg_upgrade carried over, and the first OID after it. The query takes no lock, so it does
  * not wait for a migration.
  */
-import { listChangedFeatures } from '../../core/major-upgrade/release-steps';
+import { listChangedFeatures } from '../../core/migration/major-upgrade/release-steps';
 
 /** Some functions, such as that of `text @@ text`, take and return only ordinary types. */
 const USES_TEXT_SEARCH = `(table searches) and (proname ~ '^ts_' or (proargtypes::oid[] || prorettype)

@@ -1,6 +1,9 @@
-/** Finds and rebuilds what a major upgrade has outdated. See `core/major-upgrade/release-steps.ts`. */
-import { errorMessage, OperatingError } from '../../core/errors';
-import { listChangedFeatures, type CarriedRelations } from '../../core/major-upgrade/release-steps';
+/** Finds and rebuilds what a major upgrade has outdated. See `core/migration/major-upgrade/release-steps.ts`. */
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import {
+  listChangedFeatures,
+  type CarriedRelations,
+} from '../../core/migration/major-upgrade/release-steps';
 import { MAX_LISTED_NAMES } from '../../core/postgres/contents';
 import { type OutdatedObjects, type TruncatedNameList } from '../../core/postgres/types';
 import { OUTDATED_OBJECTS_SQL } from './outdated-objects-sql';

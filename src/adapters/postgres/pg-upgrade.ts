@@ -2,15 +2,15 @@
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { availableParallelism } from 'node:os';
 import { basename, join } from 'node:path';
-import { errorMessage, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/base/errors';
 import {
   buildInitdbOptions,
   buildUpgradeSessionOptions,
   OLD_SERVER_OPTIONS,
   renderUpgradeSettings,
-} from '../../core/major-upgrade/settings';
-import { type UpgradeTarget } from '../../core/major-upgrade/types';
-import { MAIN_CONFIG_FILE } from '../../core/postgres/settings';
+} from '../../core/migration/major-upgrade/settings';
+import { type UpgradeTarget } from '../../core/model/types/major-upgrade';
+import { MAIN_CONFIG_FILE } from '../../core/databases/settings';
 import { fallbackIfNotFound } from '../files/missing';
 import { writeFileDurably } from './durable-files';
 import { killLeftoverProcesses } from './processes';

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
-import { type UnansweredProbe } from '../../core/activity/hang';
+import { type UnansweredProbe } from '../../core/databases/activity/hang';
 import { type LocalPostgresAddress } from './local-connection';
 import { readProcessFile } from './processes';
 import { createClearableTimeoutSignal } from '../timeout';

@@ -1,6 +1,6 @@
 /** Runs PostgreSQL's own programs: initdb, pg_basebackup, pg_controldata. */
 import { join } from 'node:path';
-import { OperatingError } from '../../core/errors';
+import { OperatingError } from '../../core/base/errors';
 import { spawnChild } from '../child-process/spawn';
 import { type Readable, type Writable } from 'node:stream';
 

@@ -1,13 +1,13 @@
-/** Maintains the record from which `core/postgres/publication-gaps.ts` detects skipped changes. */
+/** Maintains the record from which `core/databases/publication-gaps.ts` detects skipped changes. */
 import {
   checkPublicationGaps,
   isPublisherRolledBack,
   type SubscribedTables,
-} from '../../core/postgres/publication-gaps';
+} from '../../core/databases/publication-gaps';
 import {
   type ObservedPublisher,
   type ObservedSubscription,
-} from '../../core/postgres/subscriptions';
+} from '../../core/databases/subscriptions';
 import { type LocalConnection } from './local-connection';
 import { queryRows } from './statement-runner';
 

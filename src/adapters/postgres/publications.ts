@@ -2,14 +2,14 @@
  * Reconciles the publications on the primary with the spec. A publication is dropped only if
  * pgswarm created it.
  */
-import { errorMessage } from '../../core/errors';
+import { errorMessage } from '../../core/base/errors';
 import {
   parseManagedPublications,
   planPublicationChange,
   MANAGED_PUBLICATIONS_SETTING,
   type ObservedPublication,
-} from '../../core/postgres/publications';
-import { type PublicationSpec } from '../../core/spec/spec';
+} from '../../core/databases/publications';
+import { type PublicationSpec } from '../../core/model/spec/spec';
 import { queryRows, StatementRunner } from './statement-runner';
 import { withLocalConnection, type LocalPostgresAddress } from './local-connection';
 

@@ -4,15 +4,15 @@
  * the password to a spoofed server.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { OperatingError } from '../../core/errors';
-import { quoteSqlLiteral } from '../../core/postgres/declared';
+import { OperatingError } from '../../core/base/errors';
+import { quoteSqlLiteral } from '../../core/databases/declared';
 import {
   findSwitchPosition,
   maySwitchPublications,
   type DesiredSubscription,
   type ObservedPublisher,
   type ObservedSubscription,
-} from '../../core/postgres/subscriptions';
+} from '../../core/databases/subscriptions';
 import { runProgram } from './programs';
 
 const TIMEOUT_MS = 30_000;

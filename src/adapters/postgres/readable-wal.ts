@@ -1,5 +1,5 @@
 /** Determines whether crash recovery can read a stopped server's WAL as far as it was written. */
-import { segmentNumberAtLsn, segmentStartLsn } from '../../core/archive/wal-files';
+import { segmentNumberAtLsn, segmentStartLsn } from '../../core/backups/archive/wal-files';
 import { advanceLsn, locateLsn, type Lsn } from '../../core/postgres/lsn';
 import { along, hasReached, latestPosition, type Position } from '../../core/postgres/position';
 import {

@@ -1,6 +1,6 @@
 /** Runs pg_resetwal. */
 import { join } from 'node:path';
-import { timelineHistoryFileName } from '../../core/replication/timelines';
+import { timelineHistoryFileName } from '../../core/postgres/timelines';
 import { syncDirectory } from './durable-files';
 import { explainPostgresFailure } from './failures';
 import { runProgram } from './programs';

@@ -1,7 +1,7 @@
 /** Runs pg_rewind to return a data directory to the point where it diverged from its upstream. */
-import { errorMessage, OperatingError } from '../../core/errors';
-import { renderClientToolConninfo, type ServerEnvironment } from '../../core/postgres/settings';
-import { type Upstream } from '../../core/replication/types';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { renderClientToolConninfo, type ServerEnvironment } from '../../core/databases/settings';
+import { type Upstream } from '../../core/postgres/replication-types';
 import { createCopyProgressParser } from './backup-progress';
 import { explainPostgresFailure } from './failures';
 import { killLeftoverProcesses } from './processes';

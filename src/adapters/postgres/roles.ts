@@ -4,8 +4,8 @@
  * initial password but never overwrites a password set by a user.
  */
 import { createHash } from 'node:crypto';
-import { ENDPOINT_ROLE, REPLICATION_ROLE } from '../../core/names';
-import { LOGIN_DISABLED_MARKER } from '../../core/postgres/logins';
+import { ENDPOINT_ROLE, REPLICATION_ROLE } from '../../core/base/names';
+import { LOGIN_DISABLED_MARKER } from '../../core/databases/logins';
 import { type EndpointLogin } from '../keys';
 import { type LocalConnection } from './local-connection';
 import { verifierMatchesPassword, buildScramVerifier } from './scram';

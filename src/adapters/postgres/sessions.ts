@@ -1,6 +1,6 @@
 /** Lists the oldest transactions and the sessions that block others. */
-import { type ClientSession } from '../../core/endpoint/clients';
-import { type ServerActivity } from '../../core/protocol';
+import { type ClientSession } from '../../core/swarm/endpoint/clients';
+import { type ServerActivity } from '../../core/model/protocol';
 import { queryOne } from './activity';
 import { type LocalConnection } from './local-connection';
 

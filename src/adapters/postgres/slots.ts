@@ -3,7 +3,7 @@
  */
 import { type Lsn } from '../../core/postgres/lsn';
 import { along, bytesBehind, type Position, positionAt } from '../../core/postgres/position';
-import { slotName } from '../../core/names';
+import { slotName } from '../../core/base/names';
 import { type LocalConnection } from './local-connection';
 import { type PhysicalSlotInfo } from './observe';
 import {

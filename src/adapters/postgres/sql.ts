@@ -1,8 +1,8 @@
 /** SQL statements that pgswarm runs on the local server. */
-import { KEPT_DATABASE_PREFIX } from '../../core/backup/load';
-import { ENDPOINT_ROLE, PASSWORD_LOOKUP_DATABASE, REPLICATION_ROLE } from '../../core/names';
-import { STAGING_DATABASE_PREFIX } from '../../core/dump-file/sql';
-import { DATA_PARAMETERS } from '../../core/postgres/temporary-settings';
+import { KEPT_DATABASE_PREFIX } from '../../core/backups/load';
+import { ENDPOINT_ROLE, PASSWORD_LOOKUP_DATABASE, REPLICATION_ROLE } from '../../core/base/names';
+import { STAGING_DATABASE_PREFIX } from '../../core/databases/dump-file/sql';
+import { DATA_PARAMETERS } from '../../core/databases/temporary-settings';
 
 /**
  * The `application_name` used while cloning. It differs from the server name so that the connection

@@ -7,8 +7,8 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Lsn } from '../../core/postgres/lsn';
-import { type ControlData } from '../../core/protocol';
-import { isInTimelineHistory, parseTimelineHistory } from '../../core/replication/timelines';
+import { type ControlData } from '../../core/model/protocol';
+import { isInTimelineHistory, parseTimelineHistory } from '../../core/postgres/timelines';
 import { readControlDataWithEndLsn, readControlFields } from './control-data';
 import { withLocalConnection, type LocalPostgresAddress } from './local-connection';
 import { readRecordEndLsn } from './wal-record';

@@ -1,5 +1,5 @@
 /** Runs the statements that reconcile a database with the spec, and records their outcome. */
-import { errorMessage } from '../../core/errors';
+import { errorMessage } from '../../core/base/errors';
 import { type LocalConnection } from './local-connection';
 
 const TIMEOUT_MS = 60_000;

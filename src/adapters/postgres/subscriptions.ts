@@ -1,7 +1,7 @@
 /** Reconciles the spec's subscriptions on the primary and reports whether they are replicating. */
 import { createHash } from 'node:crypto';
 import { rm } from 'node:fs/promises';
-import { errorMessage } from '../../core/errors';
+import { errorMessage } from '../../core/base/errors';
 import {
   buildDropSubscriptionStatements,
   describePostponedSwitch,
@@ -16,15 +16,15 @@ import {
   type DesiredSubscription,
   type SubscriberTableState,
   describeSubscriptionDropFailure,
-} from '../../core/postgres/subscriptions';
-import { quoteSqlIdentifier } from '../../core/postgres/declared';
-import { type DisabledSubscription } from '../../core/protocol';
+} from '../../core/databases/subscriptions';
+import { quoteSqlIdentifier } from '../../core/databases/declared';
+import { type DisabledSubscription } from '../../core/model/protocol';
 import {
   isDisabledByRestore,
   listDisabledSubscriptions,
   type InheritedSubscription,
-} from '../../core/restore/inherited-subscriptions';
-import { type SubscriptionSpec } from '../../core/spec/spec';
+} from '../../core/backups/restore/inherited-subscriptions';
+import { type SubscriptionSpec } from '../../core/model/spec/spec';
 import { queryRows } from './statement-runner';
 import { subscriptionPassfilePath } from './apply-workers';
 import { readTextFileIfExists, writeFileDurably } from './durable-files';

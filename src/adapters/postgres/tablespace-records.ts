@@ -18,7 +18,7 @@ import {
   WAL_RECORD_TYPES,
 } from '../../core/postgres/wal-layout';
 import { type Tablespace } from './tablespaces';
-import { computeRecordChecksum } from '../../core/archive/segment-scanner';
+import { computeRecordChecksum } from '../../core/backups/archive/segment-scanner';
 import { CRC32C_START, updateCrc32c, viewOf } from '../../core/postgres/crc32c';
 
 /** The result of scanning one segment. */

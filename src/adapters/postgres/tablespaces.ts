@@ -18,7 +18,7 @@ import {
   syncDirectory,
   writeFileDurably,
 } from './durable-files';
-import { errorMessage, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/base/errors';
 
 const LINKS = 'pg_tblspc';
 /**

@@ -1,17 +1,17 @@
 /** Checks an upstream before this server streams from it or clones it. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Client, type ClientConfig } from 'pg';
-import { OperatingError } from '../../core/errors';
+import { OperatingError } from '../../core/base/errors';
 import { type Lsn } from '../../core/postgres/lsn';
-import { REPLICATION_ROLE } from '../../core/names';
+import { REPLICATION_ROLE } from '../../core/base/names';
 import { COLUMN_TYPE_PARSERS } from './column-types';
 import { CLONE_APPLICATION_NAME, SWITCH_WAL_SQL, type WalSwitchRow } from './sql';
 import {
   timelineHistoryFileName,
   parseTimelineHistory,
   type TimelineHistory,
-} from '../../core/replication/timelines';
-import { type Upstream } from '../../core/replication/types';
+} from '../../core/postgres/timelines';
+import { type Upstream } from '../../core/postgres/replication-types';
 import { connectWithFallback, type ConnectionTarget } from './session';
 import {
   CHECKPOINT_TIMELINE_SQL,

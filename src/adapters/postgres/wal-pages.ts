@@ -5,17 +5,17 @@ import {
   formatSegmentName,
   parseWalSegmentName,
   type WalSegment,
-} from '../../core/archive/wal-files';
+} from '../../core/backups/archive/wal-files';
 import { type Lsn, offsetInSegment } from '../../core/postgres/lsn';
 import { WAL_PAGE_BYTES, WAL_PAGE_HEADER } from '../../core/postgres/wal-layout';
-import { timelineHistoryFileName, parseTimelineHistory } from '../../core/replication/timelines';
+import { timelineHistoryFileName, parseTimelineHistory } from '../../core/postgres/timelines';
 import {
   classifyWalPage,
   type WalPageHeader,
   type WalPageOrigin,
 } from '../../core/postgres/wal-page';
 import { readTextFileIfExists, syncDirectory } from './durable-files';
-import { type ForkPoint } from '../../core/replication/timelines';
+import { type ForkPoint } from '../../core/postgres/timelines';
 
 export interface WalDirectory {
   readonly path: string;

@@ -5,7 +5,7 @@
  */
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
-import { segmentNameAtLsn } from '../../core/archive/wal-files';
+import { segmentNameAtLsn } from '../../core/backups/archive/wal-files';
 import { advanceLsn, locateLsn, type Lsn } from '../../core/postgres/lsn';
 import {
   WAL_ALIGNMENT_BYTES,

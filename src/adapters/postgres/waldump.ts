@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
-import { OperatingError } from '../../core/errors';
+import { OperatingError } from '../../core/base/errors';
 import { spawnChild } from '../child-process/spawn';
 import { buildProgramEnvironment, resolveProgramPath } from './programs';
 

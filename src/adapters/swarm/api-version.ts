@@ -1,7 +1,7 @@
 /** Negotiates the Docker API version. */
 import type Dockerode from 'dockerode';
-import { OperatingError } from '../../core/errors';
-import { isNewerVersion } from '../../core/versions';
+import { OperatingError } from '../../core/base/errors';
+import { isNewerVersion } from '../../core/base/versions';
 
 /**
  * The API version that this code targets. Docker Engine supports it from 20.10 onward, except for

@@ -3,28 +3,28 @@
  * has changed, a `stale` error causes the controller to reread the Swarm state. Removing a missing
  * object is not an error.
  */
-import { diffServiceSpec } from '../../core/swarm/diff';
-import { hasErrorCode, OperatingError } from '../../core/errors';
-import { NETWORK_MTU_OPTION } from '../../core/installation/initial-service';
-import { imageRegistry } from '../../core/swarm/image-name';
+import { diffServiceSpec } from '../../core/swarm/services/diff';
+import { hasErrorCode, OperatingError } from '../../core/base/errors';
+import { NETWORK_MTU_OPTION } from '../../core/swarm/installation/initial-service';
+import { imageRegistry } from '../../core/swarm/services/image-name';
 import {
   MANAGED_SETTINGS_LABEL,
   mergeUserSettings,
   ROTATING_LOG_DRIVER,
   withLogRotation,
-} from '../../core/swarm/user-settings';
-import { CLUSTER_LABEL, secretName } from '../../core/names';
+} from '../../core/swarm/services/user-settings';
+import { CLUSTER_LABEL, secretName } from '../../core/base/names';
 import {
   type DesiredNetwork,
   type DesiredSecret,
   type DesiredServiceSpec,
   type SwarmStep,
-} from '../../core/steps';
+} from '../../core/model/steps';
 import { secretFingerprint } from '../keys';
 import { ANONYMOUS_REGISTRY_AUTH } from '../registry-credentials';
 import { type RegistryAuthLookup } from '../registry-secrets';
-import { withRuntimeMounts } from '../../core/swarm/desired';
-import { ABANDONED_TASK } from '../../core/swarm/tasks';
+import { withRuntimeMounts } from '../../core/swarm/services/desired';
+import { ABANDONED_TASK } from '../../core/swarm/services/tasks';
 import { type Docker } from './docker';
 import { readControlNetwork } from './networks';
 import { removeVolumes } from './volumes';

@@ -1,5 +1,5 @@
 /** Finds the services and standalone containers on a network, except those of a pgswarm cluster. */
-import { CLUSTER_LABEL } from '../../core/names';
+import { CLUSTER_LABEL } from '../../core/base/names';
 import { type Docker } from './docker';
 import { type DockerNetworkResponse } from './observe';
 

@@ -3,7 +3,7 @@
  * event loop turn, for example after a node change or a reconnection, they share a single query for
  * all clusters. If only one cluster makes a request, only that cluster is queried.
  */
-import { type ObservedSwarm } from '../../core/observation';
+import { type ObservedSwarm } from '../../core/model/observation';
 
 /** Looks up one cluster's Swarm state in the result of a batched query. */
 export type SwarmSnapshotLookup = (cluster: string) => ObservedSwarm;

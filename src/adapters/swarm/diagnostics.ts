@@ -2,7 +2,7 @@
  * Read-only Docker queries for `pgswarm doctor` (Docker API v1.41). Failures are recorded per
  * query, so that the other results remain available.
  */
-import { CLUSTER_LABEL, OPERATOR_SERVICE, ROOT_KEY_SECRET } from '../../core/names';
+import { CLUSTER_LABEL, OPERATOR_SERVICE, ROOT_KEY_SECRET } from '../../core/base/names';
 import {
   type DiagnosticResult,
   type EngineDiagnostics,
@@ -14,10 +14,10 @@ import {
   type PublishedPort,
   type ServiceDiagnostics,
   type TaskDiagnostics,
-} from '../../core/doctor/diagnostics';
-import { checkSwarmMembership } from '../../core/doctor/engine';
-import { errorMessage, hasErrorCode } from '../../core/errors';
-import { type Workloads } from '../../core/swarm/other-services';
+} from '../../core/reporting/doctor/diagnostics';
+import { checkSwarmMembership } from '../../core/reporting/doctor/engine';
+import { errorMessage, hasErrorCode } from '../../core/base/errors';
+import { type Workloads } from '../../core/reporting/doctor/other-services';
 import { inspectLocalHost } from '../machine';
 import { type Docker } from './docker';
 import {

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { type Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type Dockerode from 'dockerode';
-import { hasErrorCode, OperatingError } from '../../core/errors';
+import { hasErrorCode, OperatingError } from '../../core/base/errors';
 import { runWithTimeout } from '../timeout';
 import { ApiVersionNegotiator } from './api-version';
 import { DockerClient } from './dockerode';

@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { errorMessage, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/base/errors';
 
 export interface DockerEndpoint {
   /** A URL such as `unix:///var/run/docker.sock`, `tcp://host:2375` or `ssh://user@host`. */

@@ -2,8 +2,8 @@
  * Classifies Docker errors. The HTTP status is not sufficient, because the daemon returns Swarm's
  * gRPC errors as text with status 500. The first matching rule wins.
  */
-import { errorMessage, OperatingError, type ErrorKind } from '../../core/errors';
-import { type Reason } from '../../core/reasons';
+import { errorMessage, OperatingError, type ErrorKind } from '../../core/base/errors';
+import { type Reason } from '../../core/base/reasons';
 
 interface ErrorRule {
   readonly code: Reason;

@@ -1,9 +1,9 @@
 /** Builds, pulls and pushes images, and copies them between Docker daemons. */
 import { Readable } from 'node:stream';
-import { type DockerProgressMessage } from '../../core/building/progress';
-import { hasErrorCode } from '../../core/errors';
-import { CLUSTER_LABEL } from '../../core/names';
-import { withDefaultImageTag } from '../../core/swarm/image-name';
+import { type DockerProgressMessage } from '../../core/swarm/images/progress';
+import { hasErrorCode } from '../../core/base/errors';
+import { CLUSTER_LABEL } from '../../core/base/names';
+import { withDefaultImageTag } from '../../core/swarm/services/image-name';
 import { ANONYMOUS_REGISTRY_AUTH } from '../registry-credentials';
 import { type Docker } from './docker';
 import { classifyDockerError } from './errors';

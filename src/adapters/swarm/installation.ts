@@ -1,22 +1,25 @@
 /** Inspects, creates and updates the operator's service, network and root key. */
-import { hasErrorCode, OperatingError } from '../../core/errors';
-import { isLocalImage, withDefaultImageTag } from '../../core/swarm/image-name';
-import { type ResolvedImage } from '../../core/installation/options';
+import { hasErrorCode, OperatingError } from '../../core/base/errors';
+import { isLocalImage, withDefaultImageTag } from '../../core/swarm/services/image-name';
+import { type ResolvedImage } from '../../core/swarm/installation/options';
 import {
   controlNetworkSpec,
   DEFAULT_MTU,
   STACK_LABELS,
-} from '../../core/installation/initial-service';
-import { type SecretIdsByName } from '../../core/installation/secret-files';
-import { type OperatorTask, type OperatorServiceState } from '../../core/installation/progress';
-import { findUnusedRegistrySecrets } from '../../core/installation/registries';
-import { type Platform, type ServiceSpec } from '../../core/installation/service-spec';
+} from '../../core/swarm/installation/initial-service';
+import { type SecretIdsByName } from '../../core/swarm/installation/secret-files';
+import {
+  type OperatorTask,
+  type OperatorServiceState,
+} from '../../core/swarm/installation/progress';
+import { findUnusedRegistrySecrets } from '../../core/swarm/installation/registries';
+import { type Platform, type ServiceSpec } from '../../core/swarm/installation/service-spec';
 import {
   CLUSTER_LABEL,
   CONTROL_NETWORK,
   OPERATOR_SERVICE,
   ROOT_KEY_SECRET,
-} from '../../core/names';
+} from '../../core/base/names';
 import { type RegistrySecret } from '../registry-secrets';
 import { requireSwarmManager, type Docker } from './docker';
 import { protectRecords } from './record-guard';

@@ -1,11 +1,11 @@
 /** Transfers Swarm's Raft leadership. See `planSwarmLeadershipTransfer` for when this happens. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { OperatingError } from '../../core/errors';
+import { OperatingError } from '../../core/base/errors';
 import {
   SWARM_LEADERSHIP_TRANSFER_LABEL,
   formatTransferFinishedLabel,
   formatTransferStartedLabel,
-} from '../../core/failover/swarm-lead';
+} from '../../core/availability/failover/swarm-lead';
 import { type Docker } from './docker';
 
 interface NodeResponse {

@@ -1,7 +1,7 @@
 /** Removes a volume from the Docker daemon of its node. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { hasErrorCode } from '../../core/errors';
-import { CLUSTER_LABEL, isVolumeOfCluster } from '../../core/names';
+import { hasErrorCode } from '../../core/base/errors';
+import { CLUSTER_LABEL, isVolumeOfCluster } from '../../core/base/names';
 import { type Docker } from './docker';
 
 const ATTEMPTS_MAX = 30;

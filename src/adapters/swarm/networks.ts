@@ -1,6 +1,6 @@
 /** Reads the operators' network, whose MTU the networks of the clusters inherit. */
-import { NETWORK_MTU_OPTION } from '../../core/installation/initial-service';
-import { CONTROL_NETWORK } from '../../core/names';
+import { NETWORK_MTU_OPTION } from '../../core/swarm/installation/initial-service';
+import { CONTROL_NETWORK } from '../../core/base/names';
 import { type Docker } from './docker';
 
 interface NetworkResponse {

@@ -1,6 +1,6 @@
 /** Reads the Swarm state relevant to one cluster or to all clusters. */
-import { hasErrorCode } from '../../core/errors';
-import { CLUSTER_LABEL, OPERATOR_SERVICE } from '../../core/names';
+import { hasErrorCode } from '../../core/base/errors';
+import { CLUSTER_LABEL, OPERATOR_SERVICE } from '../../core/base/names';
 import {
   type ObservedImageCheck,
   type ObservedNetwork,
@@ -10,13 +10,13 @@ import {
   type ObservedService,
   type ObservedSwarm,
   type ObservedTask,
-} from '../../core/observation';
-import { ABANDONED_TASK } from '../../core/swarm/tasks';
+} from '../../core/model/observation';
+import { ABANDONED_TASK } from '../../core/swarm/services/tasks';
 import { type Docker } from './docker';
 import { type SwarmSnapshotLookup } from './batched-observer';
-import { JOINS_NETWORKS_LABEL } from '../../core/swarm/joined-networks';
-import { readServiceImage } from '../../core/swarm/image';
-import { IMAGE_CHECK_LABEL } from '../../core/swarm/image-checks';
+import { JOINS_NETWORKS_LABEL } from '../../core/swarm/services/joined-networks';
+import { readServiceImage } from '../../core/swarm/services/image';
+import { IMAGE_CHECK_LABEL } from '../../core/swarm/services/image-checks';
 
 export async function observeSwarm(
   docker: Docker,

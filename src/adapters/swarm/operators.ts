@@ -1,6 +1,6 @@
 /** Lists the running operators with their addresses on the control network. */
-import { CONTROL_NETWORK, OPERATOR_SERVICE } from '../../core/names';
-import { type OperatorPeer } from '../../core/overlay/links';
+import { CONTROL_NETWORK, OPERATOR_SERVICE } from '../../core/base/names';
+import { type OperatorPeer } from '../../core/availability/overlay/links';
 import { type Docker } from './docker';
 import { type DockerNodeResponse } from './observe';
 

@@ -1,8 +1,8 @@
 /** Docker refuses to remove a config that a service refers to, even if the service has no tasks. */
 import { isDeepStrictEqual } from 'node:util';
-import { CLUSTER_LABEL, RECORD_GUARD_SERVICE } from '../../core/names';
-import { type StoredRecord } from '../../core/ports';
-import { CLUSTER_UID_LABEL } from '../../core/swarm/desired';
+import { CLUSTER_LABEL, RECORD_GUARD_SERVICE } from '../../core/base/names';
+import { type StoredRecord } from '../../core/model/ports';
+import { CLUSTER_UID_LABEL } from '../../core/swarm/services/desired';
 import { type Docker } from './docker';
 
 interface ServiceResponse {

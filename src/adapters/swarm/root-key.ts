@@ -11,7 +11,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
-import { hasErrorCode, OperatingError } from '../../core/errors';
+import { hasErrorCode, OperatingError } from '../../core/base/errors';
 import {
   findNextRootKeySecret,
   findRootKeySecret,
@@ -19,8 +19,8 @@ import {
   withSingleRootKey,
   withRootKey,
   type ServiceSpec,
-} from '../../core/installation/service-spec';
-import { NEXT_ROOT_KEY_SECRET, ROOT_KEY_SECRET } from '../../core/names';
+} from '../../core/swarm/installation/service-spec';
+import { NEXT_ROOT_KEY_SECRET, ROOT_KEY_SECRET } from '../../core/base/names';
 import { fingerprint } from '../keys';
 import { type Docker } from './docker';
 

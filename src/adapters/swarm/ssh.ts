@@ -7,7 +7,7 @@ import { spawn, type ChildProcessByStdio } from 'node:child_process';
 import { Agent } from 'node:http';
 import { type Socket } from 'node:net';
 import { Duplex, type Readable, type Writable } from 'node:stream';
-import { OperatingError, type ErrorKind } from '../../core/errors';
+import { OperatingError, type ErrorKind } from '../../core/base/errors';
 import { quoteShellArgument } from '../shell';
 
 /** An HTTP agent whose connections are `ssh` processes. An idle one is reused. */

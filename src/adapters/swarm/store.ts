@@ -4,11 +4,11 @@
  * The version parameter makes an update a compare-and-set, which fails with "update out of
  * sequence" after a concurrent write.
  */
-import { toStoredRecord, upgradeStoredRecord } from '../../core/earlier-records';
-import { hasErrorCode, OperatingError } from '../../core/errors';
-import { stripFormatVersion, withFormatVersion } from '../../core/format-version';
-import { RECORD_PAYLOAD_LABEL } from '../../core/names';
-import { type Store, type StoredRecord } from '../../core/ports';
+import { toStoredRecord, upgradeStoredRecord } from '../../core/reconcile/earlier-records';
+import { hasErrorCode, OperatingError } from '../../core/base/errors';
+import { stripFormatVersion, withFormatVersion } from '../../core/base/format-version';
+import { RECORD_PAYLOAD_LABEL } from '../../core/base/names';
+import { type Store, type StoredRecord } from '../../core/model/ports';
 import { type Docker } from './docker';
 
 /**

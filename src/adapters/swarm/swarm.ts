@@ -1,5 +1,5 @@
 /** Implements the operator's `Swarm` interface using the Docker adapters. */
-import { type Clock, type Swarm } from '../../core/ports';
+import { type Clock, type Swarm } from '../../core/model/ports';
 import { type RegistryAuthLookup } from '../registry-secrets';
 import { applySwarmStep, type SecretValueProvider } from './apply';
 import { type Docker } from './docker';

@@ -2,7 +2,7 @@
  * A standalone program that removes volumes from the local Docker daemon. The volume names are
  * passed as arguments.
  */
-import { errorMessage } from '../../core/errors';
+import { errorMessage } from '../../core/base/errors';
 import { createDockerClient } from './docker';
 import { removeLocalVolume } from './local-volumes';
 

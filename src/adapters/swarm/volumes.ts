@@ -7,8 +7,8 @@
  */
 import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { type SwarmStep } from '../../core/steps';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { type SwarmStep } from '../../core/model/steps';
 import { type Docker } from './docker';
 import { deleteIfPresent } from './local-volumes';
 

@@ -1,15 +1,15 @@
 /** `pgswarm apply`: writes specs to the store and optionally waits until they take effect. */
 import { readFileFingerprint } from '../../adapters/files/fingerprint';
-import { OperatingError } from '../../core/errors';
+import { OperatingError } from '../../core/base/errors';
 import { assertExpectedGeneration, type AcceptSpecResult } from '../../operator/accept-spec';
 import {
   computeReliabilityEstimates,
   type ReliabilityEstimates,
-} from '../../core/spec/expectations';
-import { withFormerDefault } from '../../core/replication/default-durability';
-import { hasErrors } from '../../core/spec/findings';
-import { isSwitchoverDeclared } from '../../core/membership/succession';
-import { type ServerSpec } from '../../core/spec/spec';
+} from '../../core/reporting/what-if/expectations';
+import { withFormerDefault } from '../../core/availability/replication/default-durability';
+import { hasErrors } from '../../core/model/spec/findings';
+import { isSwitchoverDeclared } from '../../core/availability/membership/succession';
+import { type ServerSpec } from '../../core/model/spec/spec';
 import { confirmSwitchover } from '../confirm';
 import { validateClusterFile, printFindings } from '../documents';
 import { retryDuringElection } from '../election';
@@ -29,9 +29,9 @@ import {
   lacksManagerFaultTolerance,
   layoutAfterApply,
   plannedLayout,
-} from '../../core/what-if/quorum-loss';
+} from '../../core/reporting/what-if/quorum-loss';
 import { loadClusterWithSpec, readState } from '../cluster';
-import { describeRoleChangeRisk } from '../../core/swarm/other-services';
+import { describeRoleChangeRisk } from '../../core/reporting/doctor/other-services';
 import { warnOfOtherServices } from '../other-services';
 
 export interface ApplyOptions {

@@ -2,11 +2,14 @@
  * `pgswarm archive pause`, `resume` and `expire`. Archiving can be paused only for a limited time,
  * because WAL accumulates on the data volumes in the meantime.
  */
-import { MAX_ARCHIVE_PAUSE_MS } from '../../core/archive/pause';
-import { formatDuration } from '../../core/spec/quantities';
-import { setArchivePause, clearArchivePause } from '../../core/transitions/maintenance';
-import { describeRetention, findPendingRetention } from '../../core/retention/active-policy';
-import { forecastDeletions } from '../../core/retention/forecast';
+import { MAX_ARCHIVE_PAUSE_MS } from '../../core/backups/archive/pause';
+import { formatDuration } from '../../core/base/quantities';
+import { setArchivePause, clearArchivePause } from '../../core/reconcile/transitions/maintenance';
+import {
+  describeRetention,
+  findPendingRetention,
+} from '../../core/backups/retention/active-policy';
+import { forecastDeletions } from '../../core/reporting/retention-forecast';
 import { readActiveSpec } from '../cluster';
 import { requireConfirmation } from '../confirm';
 import { loadClusterWithReports } from '../operator/leader';

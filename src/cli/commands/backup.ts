@@ -1,13 +1,21 @@
 /** `pgswarm backup` requests a backup, and `pgswarm backups` lists the existing ones. */
-import { type BackupMethod, type BackupRequest, type BackupResult } from '../../core/backup/types';
-import { describeScheduleFailure } from '../../core/backup/health';
-import { parseBackupWarnings } from '../../core/backup/warnings';
-import { buildBackupStatuses } from '../../core/backup/status';
-import { type BackupStatus, type ScheduleStatus, type ClusterStatus } from '../../core/status';
-import { findBackupResult } from '../../core/request-outcome';
-import { describePendingRetention } from '../../core/retention/active-policy';
-import { type ClusterState } from '../../core/state';
-import { recordBackupResult, recordBackupRequest } from '../../core/transitions/backups';
+import {
+  type BackupMethod,
+  type BackupRequest,
+  type BackupResult,
+} from '../../core/model/types/backup';
+import { describeScheduleFailure } from '../../core/backups/health';
+import { parseBackupWarnings } from '../../core/backups/warnings';
+import { buildBackupStatuses } from '../../core/reporting/backup-status';
+import {
+  type BackupStatus,
+  type ScheduleStatus,
+  type ClusterStatus,
+} from '../../core/reporting/status';
+import { findBackupResult } from '../../core/reconcile/request-outcome';
+import { describePendingRetention } from '../../core/backups/retention/active-policy';
+import { type ClusterState } from '../../core/model/state';
+import { recordBackupResult, recordBackupRequest } from '../../core/reconcile/transitions/backups';
 import { readActiveSpec, readState } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { loadClusterWithReports } from '../operator/leader';

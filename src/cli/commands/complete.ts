@@ -3,8 +3,8 @@
  * must not print errors.
  */
 import { type Command } from 'commander';
-import { specRecordName } from '../../core/names';
-import { type SpecRecord } from '../../core/spec/spec';
+import { specRecordName } from '../../core/base/names';
+import { type SpecRecord } from '../../core/model/spec/spec';
 import { listClusterNames } from '../cluster';
 import { completeCommandLine, formatCompletion, type CompletionNameProvider } from '../completion';
 import { EXIT_SUCCESS, type ExitCode } from '../exit';

@@ -1,26 +1,26 @@
 /** `pgswarm connect`: prints connection settings that let clients find the primary. */
-import { OperatingError } from '../../core/errors';
+import { OperatingError } from '../../core/base/errors';
 import {
   applicationNetworkName,
   endpointAlias,
   networkName,
   POSTGRES_PORT,
   serviceName,
-} from '../../core/names';
-import { loginName } from '../../core/postgres/logins';
-import { hasDelayedReplay } from '../../core/replication/delayed';
-import { listEndpointAddresses } from '../../core/endpoint/addresses';
-import { type ClusterView } from '../../core/situation';
-import { type PostgresCluster } from '../../core/spec/generated';
-import { type Spec } from '../../core/spec/spec';
-import { type ServerStatus, type ClusterStatus } from '../../core/status';
+} from '../../core/base/names';
+import { loginName } from '../../core/databases/logins';
+import { hasDelayedReplay } from '../../core/model/delayed-standby';
+import { listEndpointAddresses } from '../../core/swarm/endpoint/addresses';
+import { type ClusterView } from '../../core/model/situation';
+import { type PostgresCluster } from '../../core/model/spec/generated';
+import { type Spec } from '../../core/model/spec/spec';
+import { type ServerStatus, type ClusterStatus } from '../../core/reporting/status';
 import { loadCluster } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts, type Credentials } from '../ports';
 import { CONNECTION_FORMATS, type ConnectionFormat } from '../text/connection-formats';
 import { type ConnectionUriParts, type SessionAccessMode } from '../text/uri';
-import { publishesServerPorts } from '../../core/spec/published-ports';
+import { publishesServerPorts } from '../../core/model/spec/published-ports';
 
 export interface ConnectOptions {
   readonly role: SessionAccessMode;

@@ -1,9 +1,9 @@
 /** `pgswarm cutover`: switches from the source of a followed import to the cluster, or cancels. */
-import { findCurrentImportReport, isOpeningAfterImport } from '../../core/import/status';
-import { isClosedForImport, setImportPhase } from '../../core/import/task';
-import { type CutoverResult, type ImportTask } from '../../core/import/types';
-import { isReplicatingAsConfigured } from '../../core/servers/following';
-import { type ClusterState } from '../../core/state';
+import { findCurrentImportReport, isOpeningAfterImport } from '../../core/migration/import/status';
+import { isClosedForImport, setImportPhase } from '../../core/model/import-task';
+import { type CutoverResult, type ImportTask } from '../../core/model/types/import';
+import { isReplicatingAsConfigured } from '../../core/availability/replication/following';
+import { type ClusterState } from '../../core/model/state';
 import { loadCluster, type LoadedCluster } from '../cluster';
 import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';

@@ -1,19 +1,19 @@
 /** `pgswarm delete`: marks the spec for deletion and shows the operator's progress. */
 import { dirname } from 'node:path';
-import { OperatingError } from '../../core/errors';
-import { describeSpecSource } from '../../core/history';
-import { applicationNetworkName, specRecordName } from '../../core/names';
-import { type SpecRecord } from '../../core/spec/spec';
+import { OperatingError } from '../../core/base/errors';
+import { describeSpecSource } from '../../core/reconcile/history';
+import { applicationNetworkName, specRecordName } from '../../core/base/names';
+import { type SpecRecord } from '../../core/model/spec/spec';
 import {
   serverArchiveLocation,
   serverDataLocation,
   serverVolumeNames as namesOfVolumes,
-} from '../../core/spec/volumes';
-import { volumeSource } from '../../core/storage/location';
-import { VOLUME_KINDS } from '../../core/storage/types';
-import { type Store, type StoredRecord } from '../../core/ports';
+} from '../../core/model/spec/volumes';
+import { volumeSource } from '../../core/model/storage-location';
+import { VOLUME_KINDS } from '../../core/model/types/storage';
+import { type Store, type StoredRecord } from '../../core/model/ports';
 import { listClusterNames, loadCluster, readSpec, type LoadedCluster } from '../cluster';
-import { type ClusterView, type ServerView } from '../../core/situation';
+import { type ClusterView, type ServerView } from '../../core/model/situation';
 import { requireConfirmation } from '../confirm';
 import { retryDuringElection } from '../election';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';

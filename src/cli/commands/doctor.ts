@@ -1,10 +1,13 @@
 /** `pgswarm doctor`: checks the Swarm against pgswarm's requirements and suggests fixes. */
 import { version } from '../../adapters/version';
-import { runDoctorChecks } from '../../core/doctor/diagnose';
-import { type DiagnosticResults, type OperatorDiagnostics } from '../../core/doctor/diagnostics';
-import { SEVERITIES, type DoctorFinding, type Severity } from '../../core/doctor/finding';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { listCurrentDefaultLines } from '../../core/spec/former-defaults';
+import { runDoctorChecks } from '../../core/reporting/doctor/diagnose';
+import {
+  type DiagnosticResults,
+  type OperatorDiagnostics,
+} from '../../core/reporting/doctor/diagnostics';
+import { SEVERITIES, type DoctorFinding, type Severity } from '../../core/model/doctor-finding';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { listCurrentDefaultLines } from '../../core/model/spec/former-defaults';
 import { listClusterNames, readSpec, readState } from '../cluster';
 import { EXIT_SUCCESS, EXIT_FAILURE, type ExitCode } from '../exit';
 import {
@@ -15,7 +18,7 @@ import {
   type TextStyle,
 } from '../text/output';
 import { type CliPorts, type SwarmConnection } from '../ports';
-import { diagnoseGitPoll } from '../../core/git/poll';
+import { diagnoseGitPoll } from '../../core/reconcile/git/poll';
 import { findLastGitPoll } from '../operator/git-poll';
 
 export interface DoctorOptions {

@@ -2,18 +2,24 @@
  * `pgswarm drill`: tests recovery by restoring a temporary copy of the cluster, and reports how
  * long the restore took.
  */
-import { DRILL_RECOVERY_TARGET, formatRestoreOutcome } from '../../core/restore/scratch-restore';
-import { type ScratchRestoreRequest, type ScratchRestoreResult } from '../../core/restore/types';
-import { findScratchRestoreResult } from '../../core/request-outcome';
-import { type ClusterState } from '../../core/state';
-import { recordScratchRestoreRequest } from '../../core/transitions/backups';
+import {
+  DRILL_RECOVERY_TARGET,
+  formatRestoreOutcome,
+} from '../../core/backups/restore/scratch-restore';
+import {
+  type ScratchRestoreRequest,
+  type ScratchRestoreResult,
+} from '../../core/model/types/restore';
+import { findScratchRestoreResult } from '../../core/reconcile/request-outcome';
+import { type ClusterState } from '../../core/model/state';
+import { recordScratchRestoreRequest } from '../../core/reconcile/transitions/backups';
 import { readActiveSpec } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { assertHasPrimary, submitRequest } from '../submit-request';
 import { requireServer } from '../servers';
 import { describeDiscardedRequest, waitForRequest } from '../wait';
-import { cancelOperations } from '../../core/transitions/cancellation';
+import { cancelOperations } from '../../core/reconcile/transitions/cancellation';
 
 export interface DrillOptions {
   readonly server?: string;

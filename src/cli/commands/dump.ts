@@ -1,10 +1,13 @@
 /** `pgswarm dump`: streams a dump of the primary, or of a copy that is restored to a recovery target. */
 import { addAbortSignal } from 'node:stream';
 import { createDockerStreamDemuxer } from '../../adapters/frames';
-import { type StreamedDumpRequest, type StreamedDumpResult } from '../../core/backup/streamed-dump';
-import { errorMessage } from '../../core/errors';
-import { type ClusterState } from '../../core/state';
-import { cancelOperations } from '../../core/transitions/cancellation';
+import {
+  type StreamedDumpRequest,
+  type StreamedDumpResult,
+} from '../../core/backups/streamed-dump';
+import { errorMessage } from '../../core/base/errors';
+import { type ClusterState } from '../../core/model/state';
+import { cancelOperations } from '../../core/reconcile/transitions/cancellation';
 import { type DumpRelayRequest } from '../../operator/dump-relay';
 import { readActiveSpec, readState } from '../cluster';
 import { writeDumpOutput } from '../dump-output';

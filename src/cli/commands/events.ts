@@ -1,6 +1,6 @@
 /** `pgswarm events`: shows the event history from the operators' volumes and the state record. */
-import { historyEntryKey, type HistoryEntry } from '../../core/history';
-import { formatDuration } from '../../core/spec/quantities';
+import { historyEntryKey, type HistoryEntry } from '../../core/reconcile/history';
+import { formatDuration } from '../../core/base/quantities';
 import { readSpec } from '../cluster';
 import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { loadEventHistory } from '../history';

@@ -3,10 +3,10 @@
  * the standbys receive all of its WAL. It also starts first, because a fenced standby cannot replace it
  * while its node is still booting. Either command can be repeated after an interruption.
  */
-import { errorMessage } from '../../core/errors';
-import { type ClusterView, type ServerView } from '../../core/situation';
-import { type ClusterState } from '../../core/state';
-import { markServerFenced, markServerUnfenced } from '../../core/transitions/maintenance';
+import { errorMessage } from '../../core/base/errors';
+import { type ClusterView, type ServerView } from '../../core/model/situation';
+import { type ClusterState } from '../../core/model/state';
+import { markServerFenced, markServerUnfenced } from '../../core/reconcile/transitions/maintenance';
 import { requireConfirmation } from '../confirm';
 import { createCommandError, EXIT_SUCCESS, type ExitCode } from '../exit';
 import { loadClusterWithReports } from '../operator/leader';

@@ -2,9 +2,9 @@
  * `pgswarm fence` stops PostgreSQL on a server and prevents it from restarting. `pgswarm unfence`
  * allows it to start again.
  */
-import { type Spec } from '../../core/spec/spec';
-import { type ClusterState } from '../../core/state';
-import { markServerFenced, markServerUnfenced } from '../../core/transitions/maintenance';
+import { type Spec } from '../../core/model/spec/spec';
+import { type ClusterState } from '../../core/model/state';
+import { markServerFenced, markServerUnfenced } from '../../core/reconcile/transitions/maintenance';
 import { readActiveSpec, readState } from '../cluster';
 import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, type ExitCode } from '../exit';

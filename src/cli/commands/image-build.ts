@@ -7,7 +7,7 @@ import {
 import { resolveRegistryAuth } from '../../adapters/registry-credentials';
 import { type ImageClient, type ImageInfo } from '../../adapters/swarm/images';
 import { version } from '../../adapters/version';
-import { baseImageSuffix, postgresVersionFromEnv } from '../../core/building/base';
+import { baseImageSuffix, postgresVersionFromEnv } from '../../core/swarm/images/base';
 import {
   DEFAULT_BASE_IMAGE,
   FALLBACK_BASE_IMAGE,
@@ -15,16 +15,16 @@ import {
   NODE_IMAGE,
   POSTGRES_VERSIONS,
   type ImageBuildConfig,
-} from '../../core/building/build-config';
-import { isValidExtensionName, normalizeExtensionNames } from '../../core/building/extensions';
-import { errorMessage } from '../../core/errors';
+} from '../../core/swarm/images/build-config';
+import { isValidExtensionName, normalizeExtensionNames } from '../../core/swarm/images/extensions';
+import { errorMessage } from '../../core/base/errors';
 import {
   formatLocalImageName,
   formatRebuildName,
   isLocalImage,
   DEFAULT_POSTGRES_VERSION,
   withDefaultImageTag,
-} from '../../core/swarm/image-name';
+} from '../../core/swarm/services/image-name';
 import { showDockerProgress } from '../operator/docker-progress';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { addBuildName, isNameInUse } from '../image-build-name';

@@ -2,14 +2,14 @@
 import { resolveRegistryAuth } from '../../adapters/registry-credentials';
 import { type ImageClient, type ImageInfo } from '../../adapters/swarm/images';
 import { version } from '../../adapters/version';
-import { resolveDockerHost } from '../../core/building/hosts';
-import { errorMessage, OperatingError } from '../../core/errors';
+import { resolveDockerHost } from '../../core/swarm/images/hosts';
+import { errorMessage, OperatingError } from '../../core/base/errors';
 import {
   formatLocalImageName,
   formatRebuildName,
   isLocalImage,
   hasBuildSuffix,
-} from '../../core/swarm/image-name';
+} from '../../core/swarm/services/image-name';
 import { showDockerProgress } from '../operator/docker-progress';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { addBuildName, findLaterBuild, isNameInUse } from '../image-build-name';

@@ -2,23 +2,23 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { parseDocument, validateDocument } from '../../adapters/files/documents';
-import { checkSwarmMembership } from '../../core/doctor/engine';
-import { type DiagnosticResult } from '../../core/doctor/diagnostics';
-import { offSiteSecretName, renderClusterFile } from '../../core/init/cluster-file';
-import { parseOffSiteUrl } from '../../core/init/off-site';
+import { checkSwarmMembership } from '../../core/reporting/doctor/engine';
+import { type DiagnosticResult } from '../../core/reporting/doctor/diagnostics';
+import { offSiteSecretName, renderClusterFile } from '../../core/reporting/init/cluster-file';
+import { parseOffSiteUrl } from '../../core/reporting/init/off-site';
 import {
   assertValidClusterName,
   createInitError,
   planNewCluster,
   type InstalledImage,
   type SwarmInventory,
-} from '../../core/init/plan';
+} from '../../core/reporting/init/plan';
 import { listClusterNames, readSpec } from '../cluster';
 import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { wrapText } from '../text/output';
-import { lacksManagerFaultTolerance } from '../../core/what-if/quorum-loss';
-import { describeRoleChangeRisk } from '../../core/swarm/other-services';
+import { lacksManagerFaultTolerance } from '../../core/reporting/what-if/quorum-loss';
+import { describeRoleChangeRisk } from '../../core/reporting/doctor/other-services';
 import { warnOfOtherServices } from '../other-services';
 
 /** The path to the cluster schema. It resolves correctly from both `src` and `dist`. */

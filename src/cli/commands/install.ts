@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { ANONYMOUS_REGISTRY_AUTH } from '../../adapters/registry-credentials';
-import { errorMessage, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/base/errors';
 import {
   formatLocalImageName,
   hasBuildSuffix,
@@ -10,24 +10,24 @@ import {
   imageRegistry,
   readImageVersion,
   stripImageDigest,
-} from '../../core/swarm/image-name';
+} from '../../core/swarm/services/image-name';
 import {
   summarizeInstallationOptions,
   applyInstallationOptions,
   readInstallationOptions,
   type InstallationOptions,
   type ResolvedImage,
-} from '../../core/installation/options';
-import { buildInitialOperatorService } from '../../core/installation/initial-service';
-import { type SecretIdsByName } from '../../core/installation/secret-files';
-import { type OperatorServiceState } from '../../core/installation/progress';
+} from '../../core/swarm/installation/options';
+import { buildInitialOperatorService } from '../../core/swarm/installation/initial-service';
+import { type SecretIdsByName } from '../../core/swarm/installation/secret-files';
+import { type OperatorServiceState } from '../../core/swarm/installation/progress';
 import {
   withForcedRestart,
   withRootKey,
   type ServiceSpec,
-} from '../../core/installation/service-spec';
-import { isNewerVersion } from '../../core/versions';
-import { ROOT_KEY_SECRET } from '../../core/names';
+} from '../../core/swarm/installation/service-spec';
+import { isNewerVersion } from '../../core/base/versions';
+import { ROOT_KEY_SECRET } from '../../core/base/names';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { waitForOperators } from '../operator/wait';
 import { type CliPorts } from '../ports';
@@ -35,14 +35,14 @@ import { findRegistryLogins } from '../operator/registry-logins';
 import { version } from '../../adapters/version';
 import { awaitOperatorReplacement } from '../operator/conflicts';
 import { reportFirstGitPoll } from '../operator/git-poll';
-import { runDoctorChecks } from '../../core/doctor/diagnose';
-import { type DiagnosticResults } from '../../core/doctor/diagnostics';
+import { runDoctorChecks } from '../../core/reporting/doctor/diagnose';
+import { type DiagnosticResults } from '../../core/reporting/doctor/diagnostics';
 import {
   canMoveSwarmLead,
   findManagerAddress,
   findRequiredMtu,
   selectInstallationProblems,
-} from '../../core/installation/advice';
+} from '../../core/reporting/doctor/installation-advice';
 import { findLaterBuild } from '../image-build-name';
 import { provideLocalImage, type MissingImageOptions } from '../missing-image';
 import { collectDiagnostics, formatDoctorFindings } from './doctor';

@@ -1,12 +1,12 @@
 /** `pgswarm load` with a local file, a directory or standard input. */
-import { errorMessage } from '../../core/errors';
+import { errorMessage } from '../../core/base/errors';
 import {
   describeOutdatedColumns,
   recordLoadedColumns,
   truncateNames,
-} from '../../core/major-upgrade/recomputation';
-import { type Spec } from '../../core/spec/spec';
-import { pluralize } from '../../core/plural';
+} from '../../core/migration/major-upgrade/recomputation';
+import { type Spec } from '../../core/model/spec/spec';
+import { pluralize } from '../../core/base/plural';
 import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { openDumpPath, openDumpStream, withInputContext } from '../load-file/input';

@@ -2,9 +2,15 @@
 import { runSql, type ClientRunner } from '../../adapters/postgres/load/client';
 import { listPreviousDatabases, undoLoad } from '../../adapters/postgres/load/staged-load';
 import { ADMIN_DATABASE } from '../../adapters/postgres/load/staging';
-import { type PreviousDatabase, selectPreviousDatabases } from '../../core/dump-file/previous';
-import { buildDropDatabaseSql } from '../../core/dump-file/sql';
-import { isRecomputed, withdrawRecomputation } from '../../core/major-upgrade/recomputation';
+import {
+  type PreviousDatabase,
+  selectPreviousDatabases,
+} from '../../core/databases/dump-file/previous';
+import { buildDropDatabaseSql } from '../../core/databases/dump-file/sql';
+import {
+  isRecomputed,
+  withdrawRecomputation,
+} from '../../core/migration/major-upgrade/recomputation';
 import { readActiveSpec, readState } from '../cluster';
 import { requireConfirmation } from '../confirm';
 import { createCommandError, EXIT_SUCCESS, type ExitCode } from '../exit';

@@ -1,18 +1,18 @@
 /** `pgswarm load`: loads a dump backup or a local file into the running primary. */
 import { existsSync } from 'node:fs';
-import { mayOmitDump } from '../../core/backup/backup';
+import { mayOmitDump } from '../../core/backups/backup';
 import {
   describeDumpLoad,
   describeLogicalReplicationLoadBlocker,
   describeUnloggedDataLoss,
-} from '../../core/backup/load';
-import { type DumpLoadRequest, type DumpLoadResult } from '../../core/backup/types';
-import { isBackupId } from '../../core/backup/names';
-import { describeOutdatedColumns } from '../../core/major-upgrade/recomputation';
-import { type ClusterView } from '../../core/situation';
-import { type Spec } from '../../core/spec/spec';
-import { type BackupStatus, type ClusterStatus } from '../../core/status';
-import { recordDumpLoadRequest } from '../../core/transitions/backups';
+} from '../../core/backups/load';
+import { type DumpLoadRequest, type DumpLoadResult } from '../../core/model/types/backup';
+import { isBackupId } from '../../core/backups/names';
+import { describeOutdatedColumns } from '../../core/migration/major-upgrade/recomputation';
+import { type ClusterView } from '../../core/model/situation';
+import { type Spec } from '../../core/model/spec/spec';
+import { type BackupStatus, type ClusterStatus } from '../../core/reporting/status';
+import { recordDumpLoadRequest } from '../../core/reconcile/transitions/backups';
 import { readActiveSpec, readState } from '../cluster';
 import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
@@ -22,8 +22,8 @@ import { type CliPorts } from '../ports';
 import { assertHasPrimary, assertNoConflict, submitRequest } from '../submit-request';
 import { loadLocalFile } from './load-file';
 import { addOperationInProgressHint, describeDiscardedRequest, waitForCluster } from '../wait';
-import { cancelOperations } from '../../core/transitions/cancellation';
-import { PROTOCOL_0_4_0, PROTOCOL_0_6_0 } from '../../core/protocol';
+import { cancelOperations } from '../../core/reconcile/transitions/cancellation';
+import { PROTOCOL_0_4_0, PROTOCOL_0_6_0 } from '../../core/model/protocol';
 import { type LoadDumpOptions } from './load-options';
 
 export { run as runOnPrevious } from './load-undo';

@@ -1,5 +1,5 @@
 /** `pgswarm logs`: fetches the logs of servers and endpoints from any node through a Swarm manager. */
-import { isEndpointService, serviceName } from '../../core/names';
+import { isEndpointService, serviceName } from '../../core/base/names';
 import { readActiveSpec } from '../cluster';
 import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { formatLogLine } from '../text/log-lines';

@@ -1,5 +1,5 @@
 /** `pgswarm major-upgrade`: confirms, accepts or undoes the upgrade that the cluster file declares. */
-import { recordRecomputation } from '../../core/major-upgrade/recomputation';
+import { recordRecomputation } from '../../core/migration/major-upgrade/recomputation';
 import {
   chooseUndoTarget,
   describeMissingUndoTarget,
@@ -7,23 +7,26 @@ import {
   findAcceptanceBlocker,
   findUpgradeBlocker,
   findOutdated,
-} from '../../core/major-upgrade/readiness';
+} from '../../core/migration/major-upgrade/readiness';
 import {
   describePendingUpgrade,
   describeUpgrade,
   describeUpgradeImpact,
   formatSeconds,
   describeUndoDowntime,
-} from '../../core/major-upgrade/status';
-import { type MajorUpgradePhase, type MajorUpgradeTask } from '../../core/major-upgrade/types';
-import { type ClusterView } from '../../core/situation';
-import { type ClusterState } from '../../core/state';
+} from '../../core/migration/major-upgrade/status';
+import {
+  type MajorUpgradePhase,
+  type MajorUpgradeTask,
+} from '../../core/model/types/major-upgrade';
+import { type ClusterView } from '../../core/model/situation';
+import { type ClusterState } from '../../core/model/state';
 import {
   acceptMajorUpgrade,
   repeatUpgradeRehearsal,
   requestUpgradeUndo,
   updateMajorUpgrade,
-} from '../../core/transitions/major-upgrade';
+} from '../../core/reconcile/transitions/major-upgrade';
 import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { loadClusterWithReports } from '../operator/leader';

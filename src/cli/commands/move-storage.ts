@@ -1,21 +1,21 @@
 /** Moves a standby to the storage declared in the spec. Used by `pgswarm reclone`. */
-import { describeStrandedBackup } from '../../core/major-upgrade/earlier-backups';
+import { describeStrandedBackup } from '../../core/backups/earlier-systems/earlier-backups';
 import {
   isOfferedToPeers,
   listUnsharedEarlierBackups,
-} from '../../core/major-upgrade/unshared-backups';
-import { type ClusterView, type ServerView } from '../../core/situation';
-import { type ServerSpec, type Spec } from '../../core/spec/spec';
-import { type ClusterState } from '../../core/state';
-import { getStorageMoveTarget, recordedStorage } from '../../core/storage/active';
+} from '../../core/backups/earlier-systems/unshared-backups';
+import { type ClusterView, type ServerView } from '../../core/model/situation';
+import { type ServerSpec, type Spec } from '../../core/model/spec/spec';
+import { type ClusterState } from '../../core/model/state';
+import { getStorageMoveTarget, recordedStorage } from '../../core/swarm/storage/active';
 import {
   changedVolumeKinds,
   describeStorageChange,
   volumeSource,
-} from '../../core/storage/location';
-import { beginStorageMove } from '../../core/transitions/storage';
-import { findUncopiedFiles } from '../../core/membership/removal';
-import { findPendingNode } from '../../core/membership/placement';
+} from '../../core/model/storage-location';
+import { beginStorageMove } from '../../core/reconcile/transitions/storage';
+import { findUncopiedFiles } from '../../core/availability/membership/removal';
+import { findPendingNode } from '../../core/swarm/servers/placement';
 import { loadCluster, type LoadedCluster } from '../cluster';
 import { waitForCluster } from '../wait';
 import { requireConfirmation } from '../confirm';

@@ -1,6 +1,6 @@
 /** `pgswarm page`: prints a login link for the web UI, and keeps a tunnel open if it needs one. */
 import { once } from 'node:events';
-import { findPublishedPort } from '../../core/installation/published-ports';
+import { findPublishedPort } from '../../core/swarm/installation/published-ports';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { queryLeaderWithRetry } from '../operator/leader';
 import { openPageTunnel } from '../page-tunnel';

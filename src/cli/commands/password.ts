@@ -3,14 +3,17 @@
  * until the user has updated all clients and runs `--finish`.
  */
 import { type LoginRotation } from '../../core/postgres/types';
-import { PROTOCOL_0_2_0 } from '../../core/protocol';
-import { type ClusterState } from '../../core/state';
+import { PROTOCOL_0_2_0 } from '../../core/model/protocol';
+import { type ClusterState } from '../../core/model/state';
 import { loadCluster, type LoadedCluster } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
-import { recordPasswordRotation, revokePreviousPassword } from '../../core/transitions/credentials';
-import { OperatingError } from '../../core/errors';
+import {
+  recordPasswordRotation,
+  revokePreviousPassword,
+} from '../../core/reconcile/transitions/credentials';
+import { OperatingError } from '../../core/base/errors';
 import { queryLeaderWithRetry } from '../operator/leader';
 
 export interface PasswordOptions {

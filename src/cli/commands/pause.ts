@@ -1,5 +1,5 @@
 /** `pgswarm pause` and `resume`: suspend and resume the operator's actions on a cluster. */
-import { setClusterPause } from '../../core/transitions/maintenance';
+import { setClusterPause } from '../../core/reconcile/transitions/maintenance';
 import { readSpec } from '../cluster';
 import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';

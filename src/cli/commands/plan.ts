@@ -6,13 +6,13 @@ import {
   planReconciliation,
   type ReconciliationPlan,
   type ReconciliationPlanStep,
-} from '../../core/forecast';
+} from '../../core/reconcile/plan/forecast';
 import {
   computeReliabilityEstimates,
   type ReliabilityEstimates,
-} from '../../core/spec/expectations';
-import { listCurrentDefaultLines } from '../../core/spec/former-defaults';
-import { simulateParameterChange } from '../../core/spec/parameter-changes';
+} from '../../core/reporting/what-if/expectations';
+import { listCurrentDefaultLines } from '../../core/model/spec/former-defaults';
+import { simulateParameterChange } from '../../core/databases/parameter-changes';
 import { loadClusterWithSpec, type LoadedCluster } from '../cluster';
 import { EXIT_SUCCESS, EXIT_FAILURE, createCommandError, type ExitCode } from '../exit';
 import { formatReliabilityEstimates, smallestDataVolumeBytes } from '../text/expectations-text';
@@ -26,14 +26,14 @@ import {
   buildSpecProposal,
   type SpecProposal,
 } from '../proposal';
-import { layoutAfterApply } from '../../core/what-if/quorum-loss';
+import { layoutAfterApply } from '../../core/reporting/what-if/quorum-loss';
 import {
   describeFormerDefault,
   withFormerDefault,
-} from '../../core/replication/default-durability';
-import { RETENTION_DELAY_TEXT } from '../../core/retention/active-policy';
-import { forecastDeletions } from '../../core/retention/forecast';
-import { describeRoleChangeRisk } from '../../core/swarm/other-services';
+} from '../../core/availability/replication/default-durability';
+import { RETENTION_DELAY_TEXT } from '../../core/backups/retention/active-policy';
+import { forecastDeletions } from '../../core/reporting/retention-forecast';
+import { describeRoleChangeRisk } from '../../core/reporting/doctor/other-services';
 import { retryDuringElection } from '../election';
 import { warnOfOtherServices } from '../other-services';
 

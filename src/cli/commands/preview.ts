@@ -2,13 +2,19 @@
  * `pgswarm restore --preview`: performs point-in-time recovery into a separate PostgreSQL instance,
  * so that the user can inspect the data while the cluster keeps running.
  */
-import { describeScratchRestore, PREVIEW_LIFETIME_MS } from '../../core/restore/scratch-restore';
-import { type ScratchRestoreProgress, type ScratchRestoreRequest } from '../../core/restore/types';
-import { formatDuration } from '../../core/spec/quantities';
-import { findScratchRestoreResult } from '../../core/request-outcome';
-import { type ClusterView } from '../../core/situation';
-import { type ClusterState } from '../../core/state';
-import { recordScratchRestoreRequest } from '../../core/transitions/backups';
+import {
+  describeScratchRestore,
+  PREVIEW_LIFETIME_MS,
+} from '../../core/backups/restore/scratch-restore';
+import {
+  type ScratchRestoreProgress,
+  type ScratchRestoreRequest,
+} from '../../core/model/types/restore';
+import { formatDuration } from '../../core/base/quantities';
+import { findScratchRestoreResult } from '../../core/reconcile/request-outcome';
+import { type ClusterView } from '../../core/model/situation';
+import { type ClusterState } from '../../core/model/state';
+import { recordScratchRestoreRequest } from '../../core/reconcile/transitions/backups';
 import { readActiveSpec } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
@@ -17,7 +23,7 @@ import { parseRecoveryTargetOptions, type RecoveryTargetOptions } from '../resto
 import { requireServer } from '../servers';
 import { describeOmittedLosses } from '../text/data-loss-text';
 import { describeDiscardedRequest, waitForRequest } from '../wait';
-import { cancelOperations } from '../../core/transitions/cancellation';
+import { cancelOperations } from '../../core/reconcile/transitions/cancellation';
 
 export interface RestorePreviewCommandOptions extends RecoveryTargetOptions {
   readonly server?: string;

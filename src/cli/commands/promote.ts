@@ -4,21 +4,21 @@
  * request that times out is withdrawn, so that the primary does not change unexpectedly hours
  * later.
  */
-import { OperatingError } from '../../core/errors';
-import { formatDuration } from '../../core/spec/quantities';
-import { findSwitchoverBlocker } from '../../core/failover/switchover-blocker';
-import { describeForcedPromotion } from '../../core/failover/forced-promotion';
-import { describeUnusableData } from '../../core/failover/unusable-data';
-import { usesSharedStorage } from '../../core/shared-storage/shared-storage';
-import { type ServerView, type ClusterView } from '../../core/situation';
-import { type ClusterState, type PromotionRequest } from '../../core/state';
-import { setPromotionRequest } from '../../core/transitions/maintenance';
+import { OperatingError } from '../../core/base/errors';
+import { formatDuration } from '../../core/base/quantities';
+import { findSwitchoverBlocker } from '../../core/availability/failover/switchover-blocker';
+import { describeForcedPromotion } from '../../core/availability/failover/forced-promotion';
+import { describeUnusableData } from '../../core/availability/failover/unusable-data';
+import { usesSharedStorage } from '../../core/swarm/storage/shared-storage';
+import { type ServerView, type ClusterView } from '../../core/model/situation';
+import { type ClusterState, type PromotionRequest } from '../../core/model/state';
+import { setPromotionRequest } from '../../core/reconcile/transitions/maintenance';
 import { type LoadedCluster } from '../cluster';
 import { confirmSwitchover, requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { describeExpectedDataLoss } from '../text/expected-loss';
 import { loadClusterWithReports } from '../operator/leader';
-import { buildArchiveWarnings } from '../../core/archive/warnings';
+import { buildArchiveWarnings } from '../../core/backups/archive/warnings';
 import { wrapText } from '../text/output';
 import { type CliPorts } from '../ports';
 import { assertHasPrimary, assertNoConflict, submitRequest } from '../submit-request';
@@ -32,9 +32,9 @@ import {
   waitForCluster,
   type BlockingProblem,
 } from '../wait';
-import { findCancellation } from '../../core/transitions/cancellation';
-import { describeCorruption } from '../../core/activity/corruption';
-import { buildBackupWarnings } from '../../core/backup/interruptions';
+import { findCancellation } from '../../core/reconcile/transitions/cancellation';
+import { describeCorruption } from '../../core/databases/activity/corruption';
+import { buildBackupWarnings } from '../../core/backups/interruptions';
 
 export interface PromoteOptions {
   readonly acceptDataLoss?: boolean;

@@ -4,11 +4,11 @@
  * exposes arguments and environment variables.
  */
 import { PassThrough, Writable } from 'node:stream';
-import { POSTGRES_PORT, RESTORE_PREVIEW_PORT, serviceName } from '../../core/names';
-import { methodOf, parseHbaLine, type HbaLine } from '../../core/postgres/hba-line';
-import { type ScratchRestoreTask } from '../../core/restore/types';
-import { type Spec } from '../../core/spec/spec';
-import { type ClusterState } from '../../core/state';
+import { POSTGRES_PORT, RESTORE_PREVIEW_PORT, serviceName } from '../../core/base/names';
+import { methodOf, parseHbaLine, type HbaLine } from '../../core/databases/access/hba-line';
+import { type ScratchRestoreTask } from '../../core/model/types/restore';
+import { type Spec } from '../../core/model/spec/spec';
+import { type ClusterState } from '../../core/model/state';
 import { readActiveSpec, readState } from '../cluster';
 import { EXIT_FAILURE, createCommandError, type ExitCode } from '../exit';
 import { type ExecStreams } from '../operator/docker-exec';

@@ -1,11 +1,14 @@
 /** `pgswarm reclone`: rebuilds a standby from a fresh copy of the primary. */
 import { randomUUID } from 'node:crypto';
-import { checkRecloneSupport } from '../../core/replication/reclone';
-import { type Spec } from '../../core/spec/spec';
-import { type ClusterState } from '../../core/state';
-import { clearRecloneRequest, recordRecloneRequest } from '../../core/transitions/maintenance';
-import { unregisterVolume } from '../../core/transitions/roles';
-import { clearStorageMove } from '../../core/transitions/storage';
+import { checkRecloneSupport } from '../../core/availability/replication/reclone';
+import { type Spec } from '../../core/model/spec/spec';
+import { type ClusterState } from '../../core/model/state';
+import {
+  clearRecloneRequest,
+  recordRecloneRequest,
+} from '../../core/reconcile/transitions/maintenance';
+import { unregisterVolume } from '../../core/reconcile/transitions/roles';
+import { clearStorageMove } from '../../core/reconcile/transitions/storage';
 import { loadCluster, readSpec, readState, type LoadedCluster } from '../cluster';
 import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';

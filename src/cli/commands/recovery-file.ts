@@ -4,12 +4,12 @@ import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { encryptRecoveryFile } from '../../adapters/files/recovery-file';
 import { fingerprint } from '../../adapters/keys';
-import { errorMessage } from '../../core/errors';
+import { errorMessage } from '../../core/base/errors';
 import {
   buildRecoveryClusterFile,
   describeMissingSecrets,
   type RecoveryFileContents,
-} from '../../core/recovery/contents';
+} from '../../core/availability/recovery-files/contents';
 import { createCommandError, EXIT_SUCCESS, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { collectRecoveryContents } from '../recovery-file/collect';

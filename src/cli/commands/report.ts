@@ -1,7 +1,7 @@
 /** `pgswarm report`: writes a support bundle to a single file, with secrets redacted. */
 import { writeFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
-import { errorMessage } from '../../core/errors';
+import { errorMessage } from '../../core/base/errors';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { formatByteCount } from '../text/quantity-text';

@@ -2,15 +2,18 @@
  * `pgswarm resolve`: lets the user choose which data to keep when the cluster has stopped because
  * its state record or the primary's volume was rolled back.
  */
-import { describeServerData, findServerWithNewestData } from '../../core/rollback/evidence';
+import {
+  describeServerData,
+  findServerWithNewestData,
+} from '../../core/availability/outdated-state/evidence';
 import {
   findRollbackResolutionBlocker,
   listDataLossRisks,
   listServersToReclone,
   resolveRollback,
-} from '../../core/rollback/resolution';
-import { type ClusterView, type ServerView } from '../../core/situation';
-import { cancelRollbackResolution } from '../../core/transitions/rollback';
+} from '../../core/reconcile/transitions/resolution';
+import { type ClusterView, type ServerView } from '../../core/model/situation';
+import { cancelRollbackResolution } from '../../core/reconcile/transitions/rollback';
 import { loadCluster } from '../cluster';
 import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';

@@ -1,13 +1,16 @@
 /** `pgswarm restart`: performs a rolling restart of PostgreSQL, with the primary last. */
 import { randomUUID } from 'node:crypto';
-import { hasRestartCompleted } from '../../core/request-outcome';
-import { type ClusterView } from '../../core/situation';
-import { type Spec } from '../../core/spec/spec';
-import { type ClusterState, type RollingRestart, type Rollout } from '../../core/state';
-import { permitSwitchover, recordRestartRequest } from '../../core/transitions/maintenance';
-import { isSwitchoverDeclared } from '../../core/membership/succession';
-import { promotableStandbys } from '../../core/restarts/rollout';
-import { describeSwitchoverLoss } from '../../core/restarts/unreplicated';
+import { hasRestartCompleted } from '../../core/reconcile/request-outcome';
+import { type ClusterView } from '../../core/model/situation';
+import { type Spec } from '../../core/model/spec/spec';
+import { type ClusterState, type RollingRestart, type Rollout } from '../../core/model/state';
+import {
+  permitSwitchover,
+  recordRestartRequest,
+} from '../../core/reconcile/transitions/maintenance';
+import { isSwitchoverDeclared } from '../../core/availability/membership/succession';
+import { promotableStandbys } from '../../core/availability/restarts/rollout';
+import { describeSwitchoverLoss } from '../../core/availability/restarts/unreplicated';
 import { loadCluster, readActiveSpec, type LoadedCluster } from '../cluster';
 import { confirmSwitchover } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
@@ -21,7 +24,7 @@ import {
   waitForRequest,
   type BlockingProblem,
 } from '../wait';
-import { cancelOperations, cancelSuperseded } from '../../core/transitions/cancellation';
+import { cancelOperations, cancelSuperseded } from '../../core/reconcile/transitions/cancellation';
 
 export interface RestartOptions {
   readonly wait: number;

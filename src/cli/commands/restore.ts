@@ -2,18 +2,21 @@
  * `pgswarm restore`: performs in-place point-in-time recovery. The restore can be undone until the
  * user accepts the result.
  */
-import { type Reason } from '../../core/reasons';
-import { hasNoDataDirectory } from '../../core/restore/lost-volume';
-import { describeRecoveryTarget } from '../../core/restore/target';
+import { type Reason } from '../../core/base/reasons';
+import { hasNoDataDirectory } from '../../core/backups/restore/lost-volume';
+import { describeRecoveryTarget } from '../../core/backups/restore/target';
 import {
   type RestoreProgress,
   type RestoreTarget,
   type RestoreTask,
-} from '../../core/restore/types';
-import { type ClusterState } from '../../core/state';
-import { describeUnusableData } from '../../core/failover/unusable-data';
-import { type ServerView } from '../../core/situation';
-import { recordRestoreDecision, recordRestoreRequest } from '../../core/transitions/restore';
+} from '../../core/model/types/restore';
+import { type ClusterState } from '../../core/model/state';
+import { describeUnusableData } from '../../core/availability/failover/unusable-data';
+import { type ServerView } from '../../core/model/situation';
+import {
+  recordRestoreDecision,
+  recordRestoreRequest,
+} from '../../core/reconcile/transitions/restore';
 import { loadCluster, readSpec, type LoadedCluster } from '../cluster';
 import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
@@ -28,9 +31,9 @@ import {
   startRestorePreview,
   type RestorePreviewCommandOptions,
 } from './preview';
-import { findCancellation } from '../../core/transitions/cancellation';
-import { describeIncompleteImport } from '../../core/import/task';
-import { buildInspectCommand } from '../../core/recovery/passwords';
+import { findCancellation } from '../../core/reconcile/transitions/cancellation';
+import { describeIncompleteImport } from '../../core/model/import-task';
+import { buildInspectCommand } from '../../core/reconcile/transitions/inherited-passwords';
 
 export interface RestoreOptions extends RestorePreviewCommandOptions {
   readonly accept?: boolean;

@@ -3,18 +3,18 @@
  * previous key stays valid until the user runs `--finish`, which leaves time to update the clients'
  * passwords.
  */
-import { errorMessage, OperatingError } from '../../core/errors';
-import { NEXT_ROOT_KEY_SECRET, stateRecordName } from '../../core/names';
-import { type ClusterState } from '../../core/state';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { NEXT_ROOT_KEY_SECRET, stateRecordName } from '../../core/base/names';
+import { type ClusterState } from '../../core/model/state';
 import {
   findNextRootKeySecret,
   findRootKeySecret,
   withNextRootKey,
   withSingleRootKey,
   type ServiceSpec,
-} from '../../core/installation/service-spec';
-import { revokeAllPreviousPasswords } from '../../core/transitions/credentials';
-import { findKeyRotationBlocker } from '../../core/servers/key-rotation';
+} from '../../core/swarm/installation/service-spec';
+import { revokeAllPreviousPasswords } from '../../core/reconcile/transitions/credentials';
+import { findKeyRotationBlocker } from '../../core/availability/restarts/key-rotation';
 import { listClusterNames, loadCluster } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { waitForOperators } from '../operator/wait';

@@ -1,16 +1,19 @@
 /** `pgswarm simulate`: predicts the effect of losing nodes or servers. Changes nothing. */
-import { type LeaderRecord } from '../../core/failover/leadership';
-import { LEADER_RECORD_NAME, specRecordName, stateRecordName } from '../../core/names';
-import { resolveNode } from '../../core/swarm/nodes';
-import { type ObservedNode } from '../../core/observation';
-import { type Store } from '../../core/ports';
-import { type SpecRecord } from '../../core/spec/spec';
-import { type ClusterState } from '../../core/state';
-import { resolveFailureTargets, type FailureTargets } from '../../core/what-if/failure-targets';
-import { predictFailureImpact } from '../../core/what-if/what-if';
+import { type LeaderRecord } from '../../core/availability/failover/leadership';
+import { LEADER_RECORD_NAME, specRecordName, stateRecordName } from '../../core/base/names';
+import { resolveNode } from '../../core/swarm/services/nodes';
+import { type ObservedNode } from '../../core/model/observation';
+import { type Store } from '../../core/model/ports';
+import { type SpecRecord } from '../../core/model/spec/spec';
+import { type ClusterState } from '../../core/model/state';
+import {
+  resolveFailureTargets,
+  type FailureTargets,
+} from '../../core/reporting/what-if/failure-targets';
+import { predictFailureImpact } from '../../core/reporting/what-if/what-if';
 import { listClusterNames, type LoadedCluster } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
-import { describeDrainRisk } from '../../core/swarm/other-services';
+import { describeDrainRisk } from '../../core/reporting/doctor/other-services';
 import { warnOfOtherServices } from '../other-services';
 import { loadClusterWithReports } from '../operator/leader';
 import { serializeOutput, type OutputFormat } from '../text/output';

@@ -1,16 +1,19 @@
 /** `pgswarm status`: shows server roles, lag, term, problems and the last primary change. */
-import { errorMessage, hasErrorCode } from '../../core/errors';
-import { serviceName } from '../../core/names';
+import { errorMessage, hasErrorCode } from '../../core/base/errors';
+import { serviceName } from '../../core/base/names';
 import { formatDirectReports } from '../text/direct-reports-text';
 import { listClusterNames, loadCluster, type LoadedCluster } from '../cluster';
 import { createCommandError, type ExitCode } from '../exit';
-import { describeMissingRecords, MISSING_RECORDS_REMEDY } from '../../core/recovery/lost-records';
+import {
+  describeMissingRecords,
+  MISSING_RECORDS_REMEDY,
+} from '../../core/reporting/doctor/lost-records';
 import { serializeOutput, type OutputFormat } from '../text/output';
 import { type CliPorts } from '../ports';
 import { formatReplicationStatus } from '../text/replication-text';
 import { formatClusterList, formatClusterStatus, type StatusView } from '../text/status-text';
-import { describeGitPoll } from '../../core/git/poll';
-import { type Reason } from '../../core/reasons';
+import { describeGitPoll } from '../../core/reconcile/git/poll';
+import { type Reason } from '../../core/base/reasons';
 import { findLastGitPoll } from '../operator/git-poll';
 import { printOrWatch } from '../watch';
 

@@ -5,11 +5,11 @@
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { FileSystemStore } from '../../adapters/remote/file-system-store';
-import { OffSiteRepository, openObjectStore } from '../../adapters/remote/off-site-repository';
-import { errorMessage } from '../../core/errors';
-import { type DatabaseSystemListing, type StoreListing } from '../../core/remote/listing';
-import { parseOffSiteSecret, type OffSiteCredentials } from '../../core/remote/secret';
+import { FileSystemStore } from '../../adapters/stores/file-system-store';
+import { OffSiteRepository, openObjectStore } from '../../adapters/stores/off-site-repository';
+import { errorMessage } from '../../core/base/errors';
+import { type DatabaseSystemListing, type StoreListing } from '../../core/backups/off-site/listing';
+import { parseOffSiteSecret, type OffSiteCredentials } from '../../core/backups/off-site/secret';
 import { downloadDump } from '../../instance/restore/download-dump';
 import { listOffSiteStoreContents } from '../../instance/restore/list-store';
 import { validateClusterFile, printFindings } from '../documents';
@@ -23,8 +23,8 @@ import {
   type CliOutput,
 } from '../text/output';
 import { formatByteCount } from '../text/quantity-text';
-import { type ObjectStore } from '../../adapters/remote/object-store';
-import { checkObjectStore, type StoreCheckResult } from '../../adapters/remote/store-contract';
+import { type ObjectStore } from '../../adapters/stores/object-store';
+import { checkObjectStore, type StoreCheckResult } from '../../adapters/stores/store-contract';
 
 export interface ListOffSiteBackupsOptions {
   readonly output?: OutputFormat;

@@ -1,15 +1,15 @@
 /** `pgswarm upgrade CLUSTER`: performs a rolling upgrade of the servers to a new image. */
-import { isSameImage, getRecordedImage } from '../../core/swarm/image';
-import { isLocalImage } from '../../core/swarm/image-name';
-import { findPrimaryServiceDrift, hasServiceDrifted } from '../../core/swarm/drift';
-import { type ClusterView } from '../../core/situation';
-import { isClusterRunningAsDeclared } from '../../core/status';
+import { isSameImage, getRecordedImage } from '../../core/swarm/services/image';
+import { isLocalImage } from '../../core/swarm/services/image-name';
+import { findPrimaryServiceDrift, hasServiceDrifted } from '../../core/swarm/services/drift';
+import { type ClusterView } from '../../core/model/situation';
+import { isClusterRunningAsDeclared } from '../../core/reporting/status';
 import { loadCluster, type LoadedCluster } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import {
   adoptDefaultDurability,
   hasFormerDefault,
-} from '../../core/replication/default-durability';
+} from '../../core/availability/replication/default-durability';
 import { requireConfirmation } from '../confirm';
 import { findBypassingClients } from '../lockouts';
 import { isOperatorNewer } from '../operator-support';
@@ -22,8 +22,11 @@ import {
   findBlockingCondition,
   waitForCluster,
 } from '../wait';
-import { getWantedImage, hasWantedImage } from '../../core/swarm/collation-change';
-import { acceptCollationChange, setClusterImage } from '../../core/transitions/maintenance';
+import { getWantedImage, hasWantedImage } from '../../core/swarm/services/collation-change';
+import {
+  acceptCollationChange,
+  setClusterImage,
+} from '../../core/reconcile/transitions/maintenance';
 
 export interface UpgradeServersOptions {
   /** The image to upgrade to. Defaults to the operator's image. */

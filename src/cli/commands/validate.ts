@@ -1,18 +1,21 @@
 /** `pgswarm validate`: reports all problems in the given files in one run. */
-import { computeReliabilityEstimates } from '../../core/spec/expectations';
-import { hasErrors } from '../../core/spec/findings';
-import { type ExistingCluster } from '../../core/spec/existing-clusters';
-import { EMPTY_VALIDATION_CONTEXT, type ValidationContext } from '../../core/spec/free-subnet';
-import { NO_CLUSTER_LABEL_VALUE } from '../../core/names';
+import { computeReliabilityEstimates } from '../../core/reporting/what-if/expectations';
+import { hasErrors } from '../../core/model/spec/findings';
+import { type ExistingCluster } from '../../core/model/spec/existing-clusters';
+import {
+  EMPTY_VALIDATION_CONTEXT,
+  type ValidationContext,
+} from '../../core/reconcile/cluster-file/free-subnet';
+import { NO_CLUSTER_LABEL_VALUE } from '../../core/base/names';
 import { listExistingClusters, readFormerDefaults } from '../../operator/accept-spec';
 import { validateClusterFile, printFindings, type FileValidationResult } from '../documents';
 import { EXIT_SUCCESS, EXIT_FAILURE, type ExitCode } from '../exit';
 import { serializeOutput, type OutputFormat } from '../text/output';
 import { type CliPorts } from '../ports';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { type ObservedNode } from '../../core/observation';
-import { plannedLayout } from '../../core/what-if/quorum-loss';
-import { formatCount } from '../../core/plural';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { type ObservedNode } from '../../core/model/observation';
+import { plannedLayout } from '../../core/reporting/what-if/quorum-loss';
+import { formatCount } from '../../core/base/plural';
 
 export interface ValidateOptions {
   readonly file: readonly string[];

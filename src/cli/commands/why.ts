@@ -2,12 +2,12 @@
  * `pgswarm why`: explains whether each server can be promoted, and what the operator is currently
  * doing.
  */
-import { hasAutomaticFailover, PAIR_CAVEAT } from '../../core/failover/two-managers';
-import { evaluateFailoverCandidates } from '../../core/failover/candidates';
-import { decide } from '../../core/decide';
-import { formatDuration } from '../../core/spec/quantities';
-import { describeStep } from '../../core/steps';
-import { type Reason } from '../../core/reasons';
+import { hasAutomaticFailover, PAIR_CAVEAT } from '../../core/availability/failover/two-managers';
+import { evaluateFailoverCandidates } from '../../core/availability/failover/candidates';
+import { decide } from '../../core/reconcile/decide';
+import { formatDuration } from '../../core/base/quantities';
+import { describeStep } from '../../core/model/steps';
+import { type Reason } from '../../core/base/reasons';
 import { loadCluster, type LoadedCluster } from '../cluster';
 import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { formatFailedCondition } from '../text/condition-text';

@@ -1,11 +1,11 @@
 /** Reads an archive's table of contents, before any of its rows are sent. */
 import { listArchive, printArchiveEntries } from '../../adapters/postgres/load/archive-reader';
 import { createLoadError, type ClientRunner } from '../../adapters/postgres/load/client';
-import { isDatabaseTocEntry, parseTocEntry } from '../../core/backup/dump';
-import { parseSourceVersion } from '../../core/dump-file/source-version';
-import { listStatements } from '../../core/dump-file/sql-scanner';
-import { listPolicyRoles } from '../../core/dump-file/statements';
-import { errorMessage } from '../../core/errors';
+import { isDatabaseTocEntry, parseTocEntry } from '../../core/backups/dump';
+import { parseSourceVersion } from '../../core/databases/dump-file/source-version';
+import { listStatements } from '../../core/databases/dump-file/sql-scanner';
+import { listPolicyRoles } from '../../core/databases/dump-file/statements';
+import { errorMessage } from '../../core/base/errors';
 import { MAX_CONTENTS_BYTES, type DumpInput } from './input';
 import { peek, type Bytes } from './streams';
 

@@ -1,7 +1,7 @@
 /** Adds the rows of a data-only dump to the copy of a database. */
 import { UNVALIDATED_DOMAINS_SQL } from '../../adapters/postgres/import/copy-table';
 import { queryRows, runSql } from '../../adapters/postgres/load/client';
-import { errorMessage } from '../../core/errors';
+import { errorMessage } from '../../core/base/errors';
 import { type LoadFileOptions } from './target';
 
 /**

@@ -9,8 +9,8 @@ import {
   ARCHIVE_HEAD_BYTES,
   findArchiveDamage,
   isArchive,
-} from '../../core/dump-file/archive-header';
-import { errorMessage } from '../../core/errors';
+} from '../../core/databases/dump-file/archive-header';
+import { errorMessage } from '../../core/base/errors';
 import { createLoadError } from '../../adapters/postgres/load/client';
 import { decompress, gunzip, peek, restoreLineFeeds, skip, type Bytes } from './streams';
 import { unpack } from './unpack';

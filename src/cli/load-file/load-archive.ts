@@ -7,15 +7,15 @@ import {
   type ClientRunner,
 } from '../../adapters/postgres/load/client';
 import { type Staging } from '../../adapters/postgres/load/staging';
-import { parseTocEntry } from '../../core/backup/dump';
+import { parseTocEntry } from '../../core/backups/dump';
 import {
   hasSortOrder,
   parseDatabaseOptions,
   selectSortOptions,
-} from '../../core/dump-file/database-options';
-import { adaptStatement, classifyStatement } from '../../core/dump-file/statements';
-import { errorMessage } from '../../core/errors';
-import { quoteSqlIdentifier } from '../../core/postgres/declared';
+} from '../../core/databases/dump-file/database-options';
+import { adaptStatement, classifyStatement } from '../../core/databases/dump-file/statements';
+import { errorMessage } from '../../core/base/errors';
+import { quoteSqlIdentifier } from '../../core/databases/declared';
 import { readArchiveContents, type ArchiveContents, type ArchiveInput } from './archive-contents';
 import { limit, type Bytes } from './streams';
 import { addDumpedRows } from './dumped-rows';

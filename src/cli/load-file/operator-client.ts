@@ -1,8 +1,8 @@
 /** Runs the client programs in the operator's container, like `pgswarm psql --superuser`. */
 import { Writable } from 'node:stream';
-import { errorMessage } from '../../core/errors';
+import { errorMessage } from '../../core/base/errors';
 import { buildSessionOptions } from '../../core/postgres/session';
-import { type Spec } from '../../core/spec/spec';
+import { type Spec } from '../../core/model/spec/spec';
 import { readState } from '../cluster';
 import {
   buildAuthenticationEnvironment,

@@ -1,13 +1,17 @@
 /** Keeps the load of a file in the state record while it runs, so that other operations wait for it. */
 import { randomBytes } from 'node:crypto';
-import { FILE_LOAD_ID_PREFIX } from '../../core/dump-file/previous';
-import { FILE_LOAD_RENEWAL_MS } from '../../core/backup/load';
-import { errorMessage } from '../../core/errors';
-import { findOperationBlocker } from '../../core/operations/active';
-import { buildClusterView } from '../../core/build-view';
-import { type ClusterState } from '../../core/state';
-import { findCancellation } from '../../core/transitions/cancellation';
-import { findFileLoad, recordFileLoad, removeFileLoad } from '../../core/transitions/file-loads';
+import { FILE_LOAD_ID_PREFIX } from '../../core/databases/dump-file/previous';
+import { FILE_LOAD_RENEWAL_MS } from '../../core/backups/load';
+import { errorMessage } from '../../core/base/errors';
+import { findOperationBlocker } from '../../core/availability/operations/active';
+import { buildClusterView } from '../../core/reconcile/build-view';
+import { type ClusterState } from '../../core/model/state';
+import { findCancellation } from '../../core/reconcile/transitions/cancellation';
+import {
+  findFileLoad,
+  recordFileLoad,
+  removeFileLoad,
+} from '../../core/reconcile/transitions/file-loads';
 import { loadCluster } from '../cluster';
 import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';

@@ -5,7 +5,7 @@ import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { createGunzip } from 'node:zlib';
 import { createLoadError } from '../../adapters/postgres/load/client';
-import { errorMessage } from '../../core/errors';
+import { errorMessage } from '../../core/base/errors';
 
 export type Bytes = AsyncIterable<Buffer>;
 

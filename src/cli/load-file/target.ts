@@ -6,9 +6,9 @@ import {
   type Staging,
   type StagingOptions,
 } from '../../adapters/postgres/load/staging';
-import { CONTENTS_SUMMARY_SQL, UNREADABLE_TABLES_SQL } from '../../core/dump-file/sql';
-import { type SourceDatabase } from '../../core/import/source';
-import { quoteSqlIdentifier } from '../../core/postgres/declared';
+import { CONTENTS_SUMMARY_SQL, UNREADABLE_TABLES_SQL } from '../../core/databases/dump-file/sql';
+import { type SourceDatabase } from '../../core/migration/import/source';
+import { quoteSqlIdentifier } from '../../core/databases/declared';
 
 export interface LoadFileOptions extends StagingOptions {
   /** Receives the contents for which the file names no database. */

@@ -7,7 +7,7 @@ import { crc32 } from 'node:zlib';
 import { extract } from 'tar-stream';
 import { openPromise } from 'yauzl';
 import { createLoadError } from '../../adapters/postgres/load/client';
-import { errorMessage } from '../../core/errors';
+import { errorMessage } from '../../core/base/errors';
 import { type Bytes } from './streams';
 
 type Save = (path: string, bytes: Bytes) => Promise<void>;

@@ -3,25 +3,25 @@
  * forwards requests to the leader. The socket is reached through `docker exec`, which restricts
  * access to users of a manager's Docker daemon.
  */
-import { type ServerClients } from '../../core/endpoint/clients';
+import { type ServerClients } from '../../core/swarm/endpoint/clients';
 import { existsSync } from 'node:fs';
 import { request, type IncomingMessage } from 'node:http';
 import { connect } from 'node:net';
 import { type Duplex } from 'node:stream';
 import { gunzipSync } from 'node:zlib';
 import { createTimeoutSignal } from '../../adapters/timeout';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { type HistoryEntry } from '../../core/history';
-import { type DecisionRecording } from '../../core/memory/recording';
-import { OPERATOR_SOCKET } from '../../core/names';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { type HistoryEntry } from '../../core/reconcile/history';
+import { type DecisionRecording } from '../../core/reconcile/leader-memory/recording';
+import { OPERATOR_SOCKET } from '../../core/base/names';
 import { type ClusterStatusResponse } from '../../operator/operator';
 import { type WebUiAccess } from '../../operator/page';
 import { type Credentials, type OperatorClient } from '../ports';
-import { type GitPollStatus } from '../../core/git/poll';
+import { type GitPollStatus } from '../../core/reconcile/git/poll';
 import { type TestResult } from '../../operator/notifications/notifier';
-import { type OverlayFault } from '../../core/overlay/faults';
-import { type ServerActivity } from '../../core/protocol';
-import { type Reason } from '../../core/reasons';
+import { type OverlayFault } from '../../core/reporting/doctor/overlay-faults';
+import { type ServerActivity } from '../../core/model/protocol';
+import { type Reason } from '../../core/base/reasons';
 
 /**
  * Timeout for operator requests. A response normally arrives within milliseconds if there is an

@@ -1,15 +1,15 @@
 /** Consults the table of conflicts before the operators are replaced. */
-import { describeOperation, findWait } from '../../core/operations/conflicts';
-import { listRecordedOperations } from '../../core/operations/recorded';
-import { readImageVersion } from '../../core/swarm/image-name';
-import { isNewerVersion } from '../../core/versions';
+import { describeOperation, findWait } from '../../core/availability/operations/conflicts';
+import { listRecordedOperations } from '../../core/availability/operations/recorded';
+import { readImageVersion } from '../../core/swarm/services/image-name';
+import { isNewerVersion } from '../../core/base/versions';
 import { listClusterNames, readState, readSpec } from '../cluster';
 import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
 import { assertNoConflict } from '../submit-request';
 import { createProgressPrinter } from '../text/progress';
-import { type Spec } from '../../core/spec/spec';
-import { usesExtendedOffSiteSettings } from '../../core/remote/spec';
+import { type Spec } from '../../core/model/spec/spec';
+import { usesExtendedOffSiteSettings } from '../../core/backups/off-site/spec';
 
 /** The wait is limited, because an operation may be stuck until the operators are replaced. */
 const MAX_WAIT_MS = 60_000;

@@ -3,10 +3,10 @@
  * outside Raft, and answers without a quorum if the network is named by its full ID.
  */
 import { type Docker } from '../../adapters/swarm/docker';
-import { CONTROL_NETWORK, INSTANCE_PORT } from '../../core/names';
-import { type Report } from '../../core/protocol';
+import { CONTROL_NETWORK, INSTANCE_PORT } from '../../core/base/names';
+import { type Report } from '../../core/model/protocol';
 import { type DirectReport } from '../ports';
-import { errorMessage } from '../../core/errors';
+import { errorMessage } from '../../core/base/errors';
 import { getJson } from './client';
 import { type DockerExec } from './docker-exec';
 

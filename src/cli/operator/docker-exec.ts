@@ -1,8 +1,8 @@
 /** Runs programs in the operator's container, like `docker exec`. */
 import { Duplex, type Readable, type Writable } from 'node:stream';
 import type Dockerode from 'dockerode';
-import { OperatingError } from '../../core/errors';
-import { OPERATOR_SERVICE } from '../../core/names';
+import { OperatingError } from '../../core/base/errors';
+import { OPERATOR_SERVICE } from '../../core/base/names';
 import { ApiVersionNegotiator } from '../../adapters/swarm/api-version';
 import { DockerClient } from '../../adapters/swarm/dockerode';
 import { dockerConnectionOptions } from '../../adapters/swarm/docker';

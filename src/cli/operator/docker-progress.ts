@@ -5,7 +5,7 @@ import {
   parseBuildStep,
   updateLayerProgress,
   type LayerProgress,
-} from '../../core/building/progress';
+} from '../../core/swarm/images/progress';
 import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
 import { createProgressPrinter } from '../text/progress';

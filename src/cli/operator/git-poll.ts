@@ -1,6 +1,6 @@
 /** Reads the result of the operator leader's last poll of the Git repository. */
-import { OperatingError } from '../../core/errors';
-import { describeGitPoll, type GitPoll } from '../../core/git/poll';
+import { OperatingError } from '../../core/base/errors';
+import { describeGitPoll, type GitPoll } from '../../core/reconcile/git/poll';
 import { type CliPorts } from '../ports';
 import { queryLeaderWithRetry } from './leader';
 

@@ -2,7 +2,7 @@
  * Retries requests to the operator leader. Electing a new leader takes only seconds, so commands
  * wait for the election instead of failing.
  */
-import { OperatingError } from '../../core/errors';
+import { OperatingError } from '../../core/base/errors';
 import { loadCluster, type LoadedCluster } from '../cluster';
 import { type CliPorts } from '../ports';
 import { createProgressPrinter } from '../text/progress';

@@ -5,11 +5,14 @@ import {
   type RegistryCredentials,
 } from '../../adapters/registry-credentials';
 import { buildRegistrySecret } from '../../adapters/registry-secrets';
-import { errorMessage } from '../../core/errors';
-import { isLocalImage, imageRegistry } from '../../core/swarm/image-name';
-import { type SecretIdsByName } from '../../core/installation/secret-files';
-import { listImageRegistries, withRegistryCredentials } from '../../core/installation/registries';
-import { type ServiceSpec } from '../../core/installation/service-spec';
+import { errorMessage } from '../../core/base/errors';
+import { isLocalImage, imageRegistry } from '../../core/swarm/services/image-name';
+import { type SecretIdsByName } from '../../core/swarm/installation/secret-files';
+import {
+  listImageRegistries,
+  withRegistryCredentials,
+} from '../../core/swarm/installation/registries';
+import { type ServiceSpec } from '../../core/swarm/installation/service-spec';
 import { type CliPorts } from '../ports';
 
 export interface RegistryLogins {

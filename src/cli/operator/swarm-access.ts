@@ -3,8 +3,8 @@
  * Docker context.
  */
 import { performance } from 'node:perf_hooks';
-import { hasErrorCode, OperatingError } from '../../core/errors';
-import { CLUSTER_LABEL, OPERATOR_SERVICE } from '../../core/names';
+import { hasErrorCode, OperatingError } from '../../core/base/errors';
+import { CLUSTER_LABEL, OPERATOR_SERVICE } from '../../core/base/names';
 import { listAttachedServices } from '../../adapters/swarm/attached-services';
 import { Docker } from '../../adapters/swarm/docker';
 import { findDockerEndpoint, isSecureDockerEndpoint } from '../../adapters/swarm/endpoint';

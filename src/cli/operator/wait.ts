@@ -1,12 +1,12 @@
 /** Waits for a rollout of the operator service and shows its progress. */
-import { errorMessage, OperatingError } from '../../core/errors';
-import { isLocalImage, dockerLoginCommand } from '../../core/swarm/image-name';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { isLocalImage, dockerLoginCommand } from '../../core/swarm/services/image-name';
 import {
   findUnresolvedTaskError,
   getRolloutProgress,
   findTaskError,
   type RolloutProgress,
-} from '../../core/installation/progress';
+} from '../../core/swarm/installation/progress';
 import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
 import { createProgressPrinter } from '../text/progress';

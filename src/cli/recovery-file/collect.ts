@@ -1,31 +1,37 @@
 /** Collects the contents of a recovery file from a running installation. */
 import { fingerprint } from '../../adapters/keys';
-import { listOperatorSecrets, readInstallationOptions } from '../../core/installation/options';
+import {
+  listOperatorSecrets,
+  readInstallationOptions,
+} from '../../core/swarm/installation/options';
 import {
   findNextRootKeySecret,
   findRootKeySecret,
   type ServiceSpec,
-} from '../../core/installation/service-spec';
+} from '../../core/swarm/installation/service-spec';
 import {
   NEXT_ROOT_KEY_FILE,
   ROOT_KEY_FILE,
   specRecordName,
   stateRecordName,
-} from '../../core/names';
-import { type Store } from '../../core/ports';
+} from '../../core/base/names';
+import { type Store } from '../../core/model/ports';
 import {
   listRequiredSecrets,
   type RecoveryFileContents,
   type SavedCluster,
-} from '../../core/recovery/contents';
-import { clusterIdentity, identityRecordName } from '../../core/recovery/identity';
-import { listFileSources } from '../../core/spec/file-sources';
-import { listFormerDefaults } from '../../core/spec/former-defaults';
-import { type PostgresCluster } from '../../core/spec/generated';
-import { type SpecRecord } from '../../core/spec/spec';
-import { type ClusterState, type ClusterIdentity } from '../../core/state';
-import { withRecordedStorage } from '../../core/storage/active';
-import { stripImageDigest } from '../../core/swarm/image-name';
+} from '../../core/availability/recovery-files/contents';
+import {
+  clusterIdentity,
+  identityRecordName,
+} from '../../core/availability/recovery-files/identity';
+import { listFileSources } from '../../core/model/spec/file-sources';
+import { listFormerDefaults } from '../../core/model/spec/former-defaults';
+import { type PostgresCluster } from '../../core/model/spec/generated';
+import { type SpecRecord } from '../../core/model/spec/spec';
+import { type ClusterState, type ClusterIdentity } from '../../core/model/state';
+import { withRecordedStorage } from '../../core/swarm/storage/active';
+import { stripImageDigest } from '../../core/swarm/services/image-name';
 import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
 import { readOperatorFile, readOperatorRootKey } from './key-access';

@@ -6,15 +6,19 @@
 import { randomUUID } from 'node:crypto';
 import { fingerprint } from '../../adapters/keys';
 import { version } from '../../adapters/version';
-import { NEXT_ROOT_KEY_SECRET, ROOT_KEY_SECRET, stateRecordName } from '../../core/names';
+import { NEXT_ROOT_KEY_SECRET, ROOT_KEY_SECRET, stateRecordName } from '../../core/base/names';
 import {
   describeMissingSecrets,
   type RecoveryFileContents,
   type SavedCluster,
-} from '../../core/recovery/contents';
-import { identityRecordName } from '../../core/recovery/identity';
-import { type ClusterState, type ClusterIdentity } from '../../core/state';
-import { imageForVersion, isLocalImage, withoutBuildSuffix } from '../../core/swarm/image-name';
+} from '../../core/availability/recovery-files/contents';
+import { identityRecordName } from '../../core/availability/recovery-files/identity';
+import { type ClusterState, type ClusterIdentity } from '../../core/model/state';
+import {
+  imageForVersion,
+  isLocalImage,
+  withoutBuildSuffix,
+} from '../../core/swarm/services/image-name';
 import { runInstall, type InstallOptions } from '../commands/install';
 import { provideLocalImage } from '../missing-image';
 import { createCommandError, type ExitCode } from '../exit';

@@ -4,7 +4,7 @@
  */
 import { PassThrough, Readable } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
-import { ROOT_KEY_FILE } from '../../core/names';
+import { ROOT_KEY_FILE } from '../../core/base/names';
 import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
 

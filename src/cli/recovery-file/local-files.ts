@@ -5,8 +5,8 @@
 import { open, readFile, rm } from 'node:fs/promises';
 import { detectEncoding } from '../../adapters/files/documents';
 import { decryptRecoveryFile, parseRecoveryFile } from '../../adapters/files/recovery-file';
-import { errorMessage, hasErrorCode } from '../../core/errors';
-import { type RecoveryFileContents } from '../../core/recovery/contents';
+import { errorMessage, hasErrorCode } from '../../core/base/errors';
+import { type RecoveryFileContents } from '../../core/availability/recovery-files/contents';
 import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
 

@@ -1,12 +1,12 @@
 /** Checks an export against the running clusters, and records it in their state. */
-import { computeEncryptionKeyId } from '../../adapters/remote/encryption';
-import { errorMessage } from '../../core/errors';
-import { type RecoveryFileContents } from '../../core/recovery/contents';
-import { summarizeForRecovery } from '../../core/recovery/freshness';
-import { parseOffSiteSecret } from '../../core/remote/secret';
-import { findOffSiteStore } from '../../core/remote/status';
-import { type ClusterView } from '../../core/situation';
-import { findServiceDrifts } from '../../core/swarm/drift';
+import { computeEncryptionKeyId } from '../../adapters/stores/encryption';
+import { errorMessage } from '../../core/base/errors';
+import { type RecoveryFileContents } from '../../core/availability/recovery-files/contents';
+import { summarizeForRecovery } from '../../core/availability/recovery-files/freshness';
+import { parseOffSiteSecret } from '../../core/backups/off-site/secret';
+import { findOffSiteStore } from '../../core/backups/off-site/status';
+import { type ClusterView } from '../../core/model/situation';
+import { findServiceDrifts } from '../../core/swarm/services/drift';
 import { listClusterNames, loadCluster } from '../cluster';
 import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';

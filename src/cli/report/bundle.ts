@@ -2,10 +2,10 @@
  * Collects a support bundle. If the data for a file cannot be collected, the error message is
  * written to that file instead.
  */
-import { buildClusterView } from '../../core/build-view';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { isEndpointService, serviceName, OPERATOR_SERVICE } from '../../core/names';
-import { type SpecRecord } from '../../core/spec/spec';
+import { buildClusterView } from '../../core/reconcile/build-view';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { isEndpointService, serviceName, OPERATOR_SERVICE } from '../../core/base/names';
+import { type SpecRecord } from '../../core/model/spec/spec';
 import { readSpec, readState, loadCluster, type LoadedCluster } from '../cluster';
 import { printExplanation } from '../commands/why';
 import { loadEventHistory } from '../history';

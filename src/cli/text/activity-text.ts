@@ -1,7 +1,7 @@
 /** Formats a server's sessions for `pgswarm top`. */
-import { formatDuration } from '../../core/spec/quantities';
-import { formatCount } from '../../core/plural';
-import { type ServerActivity, type SessionActivity } from '../../core/protocol';
+import { formatDuration } from '../../core/base/quantities';
+import { formatCount } from '../../core/base/plural';
+import { type ServerActivity, type SessionActivity } from '../../core/model/protocol';
 import { formatTable, wrapText } from './output';
 
 const QUERY_CHARACTERS = 200;

@@ -2,10 +2,10 @@
  * Formats the part of `pgswarm status` that lists failed conditions, conditions that could not be
  * checked, and warnings.
  */
-import { getConditionSummary } from '../../core/conditions/summaries';
-import { AWAITING_EVIDENCE_REASON } from '../../core/conditions/tracking';
-import { SERVER_UNAVAILABLE_REASON } from '../../core/conditions/verdict';
-import { type Condition, type ClusterStatus } from '../../core/status';
+import { getConditionSummary } from '../../core/reporting/conditions/summaries';
+import { AWAITING_EVIDENCE_REASON } from '../../core/reporting/conditions/tracking';
+import { SERVER_UNAVAILABLE_REASON } from '../../core/model/condition-result';
+import { type Condition, type ClusterStatus } from '../../core/reporting/status';
 import { wrapText, type TextStyler } from './output';
 import { formatAge } from './quantity-text';
 

@@ -1,11 +1,11 @@
 /** Formats the history of data lost in failovers or discarded by restores. */
-import { type WalDivergence } from '../../core/protocol';
-import { type RestoreTarget } from '../../core/restore/types';
-import { type DataLoss, type LastRoleChange } from '../../core/state';
-import { type ClusterStatus } from '../../core/status';
+import { type WalDivergence } from '../../core/model/protocol';
+import { type RestoreTarget } from '../../core/model/types/restore';
+import { type DataLoss, type LastRoleChange } from '../../core/model/state';
+import { type ClusterStatus } from '../../core/reporting/status';
 import { formatAge, formatByteCount } from './quantity-text';
-import { getDataLossStatus, isDataLoss } from '../../core/failover/data-loss';
-import { describeLostTransactions } from '../../core/transitions/losses';
+import { getDataLossStatus, isDataLoss } from '../../core/availability/failover/data-loss';
+import { describeLostTransactions } from '../../core/reconcile/transitions/losses';
 
 /** Number of entries to show. Older entries are available with `-o json`. */
 const MAX_ENTRIES_SHOWN = 3;

@@ -1,5 +1,5 @@
 /** Formats what the servers report about themselves while the Swarm's store is unavailable. */
-import { type PostgresReport } from '../../core/protocol';
+import { type PostgresReport } from '../../core/model/protocol';
 import { type DirectReport } from '../ports';
 import { formatTable } from './output';
 

@@ -1,6 +1,9 @@
 /** Formats a cluster's estimated write downtime, data loss and disk usage. */
-import { type ReliabilityEstimates, type FailureScenario } from '../../core/spec/expectations';
-import { type ClusterView } from '../../core/situation';
+import {
+  type ReliabilityEstimates,
+  type FailureScenario,
+} from '../../core/reporting/what-if/expectations';
+import { type ClusterView } from '../../core/model/situation';
 import { wrapText, formatTable, type TextStyler } from './output';
 
 const FAULTS: Readonly<Record<FailureScenario, string>> = {

@@ -1,12 +1,12 @@
 /**
  * Describes how much data a promotion could lose, so that the user can decide whether to proceed.
  */
-import { highestReceivedLsn } from '../../core/failover/candidate-wal';
-import { hasAmbiguousWal } from '../../core/failover/manual-timelines';
-import { findLastUsedTimeline } from '../../core/failover/pending-promotion';
-import { lastKnownPrimaryPosition } from '../../core/failover/primary-position';
+import { highestReceivedLsn } from '../../core/availability/failover/candidate-wal';
+import { hasAmbiguousWal } from '../../core/availability/failover/manual-timelines';
+import { findLastUsedTimeline } from '../../core/availability/failover/pending-promotion';
+import { lastKnownPrimaryPosition } from '../../core/availability/failover/primary-position';
 import { bytesBehind, type Position, positionAt } from '../../core/postgres/position';
-import { type ServerView, type ClusterView } from '../../core/situation';
+import { type ServerView, type ClusterView } from '../../core/model/situation';
 import { createCommandError } from '../exit';
 import { formatAge, formatByteCount } from './quantity-text';
 

@@ -1,4 +1,4 @@
-import { type ClusterStatus } from '../../core/status';
+import { type ClusterStatus } from '../../core/reporting/status';
 import { formatByteCount } from './quantity-text';
 
 /** Returns the lines that describe an import, or none if the cluster has no import. */

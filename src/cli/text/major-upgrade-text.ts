@@ -1,4 +1,4 @@
-import { type ClusterStatus } from '../../core/status';
+import { type ClusterStatus } from '../../core/reporting/status';
 
 /** Returns the lines that describe a major upgrade, or none if the cluster has no such upgrade. */
 export function formatMajorUpgrade({ majorUpgrade }: ClusterStatus): readonly string[] {

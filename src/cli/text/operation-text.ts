@@ -1,6 +1,6 @@
 /** Formats the running and waiting operations for `pgswarm status`. */
-import { type OperationKind } from '../../core/operations/kinds';
-import { type ClusterStatus } from '../../core/status';
+import { type OperationKind } from '../../core/model/types/operations';
+import { type ClusterStatus } from '../../core/reporting/status';
 
 /** The status describes these elsewhere, together with their commands. */
 const SHOWN_ELSEWHERE: readonly OperationKind[] = [

@@ -2,8 +2,8 @@
 import {
   REPLICATION_STAGES,
   type ReplicationStatus,
-} from '../../core/replication/replication-status';
-import { type ServerStatus, type ClusterStatus } from '../../core/status';
+} from '../../core/availability/replication/replication-status';
+import { type ServerStatus, type ClusterStatus } from '../../core/reporting/status';
 import { wrapText, formatTable, type TextStyler } from './output';
 import { formatByteCount } from './quantity-text';
 

@@ -5,13 +5,13 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { clusterSchema, type FieldSchema } from '../../adapters/files/definitions';
-import { type SpecDifference } from '../../core/spec/compare';
-import { describeParameterEffect } from '../../core/spec/parameter-changes';
-import { formatDuration, formatSize } from '../../core/spec/quantities';
-import { describeBootstrapRestore } from '../../core/restore/bootstrap';
-import { type BootstrapRestoreConfig } from '../../core/restore/types';
-import { type NodeSelector, type RoleSpec, type Spec } from '../../core/spec/spec';
-import { DEFAULT_DISK_TIMEOUT_MS } from '../../core/servers/disk-health';
+import { type SpecDifference } from '../../core/model/spec/compare';
+import { describeParameterEffect } from '../../core/databases/parameter-changes';
+import { formatDuration, formatSize } from '../../core/base/quantities';
+import { describeBootstrapRestore } from '../../core/backups/restore/bootstrap';
+import { type BootstrapRestoreConfig } from '../../core/model/types/restore';
+import { type NodeSelector, type RoleSpec, type Spec } from '../../core/model/spec/spec';
+import { DEFAULT_DISK_TIMEOUT_MS } from '../../core/swarm/servers/disk-health';
 
 export interface SpecChange extends SpecDifference {
   /** How the change takes effect. Set only for PostgreSQL parameters. */

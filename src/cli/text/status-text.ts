@@ -2,26 +2,26 @@
  * Formats a cluster's status for an 80-column terminal. The current state comes first, followed by
  * any problems.
  */
-import { selectBestRecoveryWindow } from '../../core/archive/window-report';
-import { type RecoveryWindowPoint } from '../../core/archive/types';
-import { describeCommit } from '../../core/git/source';
-import { formatOffSiteSummary } from '../../core/remote/summary';
-import { formatRestoreOutcome } from '../../core/restore/scratch-restore';
-import { type ScratchRestoreResult } from '../../core/restore/types';
-import { formatDuration } from '../../core/spec/quantities';
-import { type LastRoleChange, type PromotionRequest } from '../../core/state';
+import { selectBestRecoveryWindow } from '../../core/backups/archive/window-report';
+import { type RecoveryWindowPoint } from '../../core/model/types/archive';
+import { describeCommit } from '../../core/reconcile/git/source';
+import { formatOffSiteSummary } from '../../core/backups/off-site/summary';
+import { formatRestoreOutcome } from '../../core/backups/restore/scratch-restore';
+import { type ScratchRestoreResult } from '../../core/model/types/restore';
+import { formatDuration } from '../../core/base/quantities';
+import { type LastRoleChange, type PromotionRequest } from '../../core/model/state';
 import {
   type ClusterPhase,
   type ServerStatus,
   type ClusterStatus,
   type SyncReplicationStatus,
-} from '../../core/status';
+} from '../../core/reporting/status';
 import { formatConditions } from './condition-text';
 import { formatDataLossHistory, summarizeDataLoss } from './data-loss-text';
 import { wrapText, formatTable, type TextStyler, type TextStyle } from './output';
 import { formatAge, formatByteCount } from './quantity-text';
-import { describeEndpoint, describeLoad } from '../../core/endpoint/status';
-import { formatCount } from '../../core/plural';
+import { describeEndpoint, describeLoad } from '../../core/swarm/endpoint/status';
+import { formatCount } from '../../core/base/plural';
 import { formatImport } from './import-text';
 import { formatMajorUpgrade } from './major-upgrade-text';
 import { formatOperations } from './operation-text';

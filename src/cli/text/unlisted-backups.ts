@@ -1,6 +1,6 @@
-import { findOffSiteStore } from '../../core/remote/status';
-import { keepsMoreOffSite } from '../../core/remote/uploader';
-import { type ClusterView } from '../../core/situation';
+import { findOffSiteStore } from '../../core/backups/off-site/status';
+import { keepsMoreOffSite } from '../../core/backups/off-site/uploader';
+import { type ClusterView } from '../../core/model/situation';
 
 /** Explains why the backup list may be incomplete. Null if the servers and the store are known. */
 export function describeUnlistedBackups(view: ClusterView): string | null {

@@ -1,11 +1,11 @@
 /** Formats the result of `pgswarm simulate`. */
-import { type ClusterView } from '../../core/situation';
-import { describeManagerQuorum } from '../../core/what-if/managers';
+import { type ClusterView } from '../../core/model/situation';
+import { describeManagerQuorum } from '../../core/swarm/services/managers';
 import {
   type CandidateEligibility,
   type FailureOutcome,
   type FailurePrediction,
-} from '../../core/what-if/what-if';
+} from '../../core/reporting/what-if/what-if';
 import { type CliPorts } from '../ports';
 import { formatRuleIdSuffix } from '../verbose';
 import { formatRoundedSeconds } from './expectations-text';

@@ -1,4 +1,4 @@
-import { pluralize } from '../plural';
+import { pluralize } from '../base/plural';
 import {
   type CollationMismatch,
   type DatabaseWarningsReport,

@@ -3,8 +3,8 @@
  * branch, so two LSNs are comparable only within one timeline history. See
  * docs/development/decisions/024.
  */
-import { findForkPoint } from '../replication/timelines';
-import { type TimelineHistoryEntry } from '../replication/types';
+import { findForkPoint } from './timelines';
+import { type TimelineHistoryEntry } from './replication-types';
 import { compareLsn, type Lsn, lsnToBytes } from './lsn';
 
 /** Anything that names a timeline, such as a report, a backup or a timeline history. */

@@ -26,20 +26,20 @@ import { dirname, join } from 'node:path';
 import { KeyedQueue } from '../../adapters/keyed-queue';
 import { fallbackIfNotFound, pathExists } from '../../adapters/files/missing';
 import { syncDirectory, syncFile } from '../../adapters/postgres/durable-files';
-import { type SegmentInventory } from '../../core/archive/types';
+import { type SegmentInventory } from '../../core/model/types/archive';
 import {
   walSubdirectory,
   truncateFileHash,
   formatStoredWalFileName,
   type Compression,
   type StoredWalFile,
-} from '../../core/archive/stored-files';
-import { formatWalFileName, type WalFile } from '../../core/archive/wal-files';
-import { OperatingError } from '../../core/errors';
+} from '../../core/backups/archive/stored-files';
+import { formatWalFileName, type WalFile } from '../../core/backups/archive/wal-files';
+import { OperatingError } from '../../core/base/errors';
 import {
   RESERVED_HISTORY_HASH,
   areVersionsInConflict,
-} from '../../core/replication/reserved-timeline';
+} from '../../core/postgres/reserved-timeline';
 import { ensureArchiveFormatFile, assertSupportedArchiveFormat } from './format-file';
 import { WalCatalogue } from './catalogue';
 import { detectWalFileCorruption } from './checksum';
@@ -54,12 +54,12 @@ import {
   explainVolumeError,
   isReadError,
 } from './volume-errors';
-import { damageNoteFile } from '../../core/archive/damaged-wal';
+import { damageNoteFile } from '../../core/backups/archive/damaged-wal';
 import { moveDurably, salvageSegment, openCopyPath } from './salvage';
 import { hashWithoutPadding } from './segment-padding';
 import { SegmentChecker, type SegmentCheckerOptions, type WalSource } from './segment-checker';
 import { isManualTimeline } from '../manual-runs/manual-timeline';
-import { type Permitted } from '../../core/retention/permit';
+import { type Permitted } from '../../core/backups/retention/permit';
 
 export interface ArchiveStoreOptions {
   /** Mount point of the archive volume. */

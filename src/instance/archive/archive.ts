@@ -14,39 +14,39 @@ import { type PeerClient } from '../../adapters/control/peer-client';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { type Log } from '../../adapters/log';
 import { createTimeoutSignal } from '../../adapters/timeout';
-import { type BaseBackup } from '../../core/archive/backups';
-import { type WalEndPosition } from '../../core/archive/archive-lag';
+import { type BaseBackup } from '../../core/backups/archive/backups';
+import { type WalEndPosition } from '../../core/backups/archive/archive-lag';
 import {
   findArchiveGap,
   isPersistentArchiveGap,
   trackArchiveGap,
   type TrackedArchiveGap,
-} from '../../core/archive/gap';
-import { mergeSegmentInventories } from '../../core/archive/inventory';
-import { type SegmentInventory } from '../../core/archive/types';
-import { type ArchivedSystem } from '../../core/major-upgrade/history';
-import { type ArchiveWithKnownPositions } from '../../core/restore/later-wal';
-import { formatStoredWalFileName, truncateFileHash } from '../../core/archive/stored-files';
+} from '../../core/backups/archive/gap';
+import { mergeSegmentInventories } from '../../core/backups/archive/inventory';
+import { type SegmentInventory } from '../../core/model/types/archive';
+import { type ArchivedSystem } from '../../core/backups/earlier-systems/history';
+import { type ArchiveWithKnownPositions } from '../../core/backups/restore/later-wal';
+import { formatStoredWalFileName, truncateFileHash } from '../../core/backups/archive/stored-files';
 import {
   segmentFileEndLsn,
   parseWalFileName,
   formatWalFileName,
   type WalFile,
   type WalSegment,
-} from '../../core/archive/wal-files';
-import { listTimelineWal } from '../../core/restore/replay-range';
-import { type WalRetentionDecision } from '../../core/retention/wal';
-import { classifyVolumeSpace } from '../../core/disk-space';
-import { errorMessage, OperatingError } from '../../core/errors';
+} from '../../core/backups/archive/wal-files';
+import { listTimelineWal } from '../../core/backups/restore/replay-range';
+import { type WalRetentionDecision } from '../../core/backups/retention/wal';
+import { classifyVolumeSpace } from '../../core/model/disk-space';
+import { errorMessage, OperatingError } from '../../core/base/errors';
 import { type Lsn } from '../../core/postgres/lsn';
-import { DEFAULTS } from '../../core/spec/generated';
-import { type ArchivedWalInventory, type ArchiveReport } from '../../core/protocol';
+import { DEFAULTS } from '../../core/model/spec/generated';
+import { type ArchivedWalInventory, type ArchiveReport } from '../../core/model/protocol';
 import {
   timelineHistoryDirectory,
   shutdownMarkerPath,
   promotionMarkerPath,
-} from '../../core/postgres/settings';
-import { type Compression } from '../../core/spec/spec';
+} from '../../core/databases/settings';
+import { type Compression } from '../../core/model/spec/spec';
 import { readSystemChanges } from '../major-upgrade/earlier-archives';
 import { type PutOptions, ArchiveStore, type ArchiveDiskSpace } from './archive-store';
 import { Archiver, type RoleChangeStage, type LastArchivedFile } from './archiver';
@@ -94,15 +94,15 @@ import {
   newestTimelineHistory,
   parseTimelineHistory,
   type TimelineHistory,
-} from '../../core/replication/timelines';
-import { type VolumeSpace } from '../../core/storage/types';
+} from '../../core/postgres/timelines';
+import { type VolumeSpace } from '../../core/model/types/storage';
 import { ScrubPosition } from './scrub-position';
 import {
   findBlockingDamage,
   listGapSegments,
   mayBeUnfinished,
-} from '../../core/archive/damaged-wal';
-import { type Permitted } from '../../core/retention/permit';
+} from '../../core/backups/archive/damaged-wal';
+import { type Permitted } from '../../core/backups/retention/permit';
 
 export interface ArchiveOptions extends Pick<ManualPromotionGuardOptions, 'readControl'> {
   /** Mount point of the archive volume. */

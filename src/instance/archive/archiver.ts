@@ -8,10 +8,10 @@
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { MAX_ARCHIVE_PAUSE_MS } from '../../core/archive/pause';
-import { formatWalFileName, type WalFile } from '../../core/archive/wal-files';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { type Reason } from '../../core/reasons';
+import { MAX_ARCHIVE_PAUSE_MS } from '../../core/backups/archive/pause';
+import { formatWalFileName, type WalFile } from '../../core/backups/archive/wal-files';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { type Reason } from '../../core/base/reasons';
 import { type Log } from '../../adapters/log';
 import { type ArchiveStore } from './archive-store';
 import { listWalFilesReadyToArchive } from './ready-files';

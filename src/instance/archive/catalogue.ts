@@ -9,23 +9,27 @@ import {
   createSegmentInventory,
   mergeSegmentInventories,
   withSegment,
-} from '../../core/archive/inventory';
-import { type SegmentInventory } from '../../core/archive/types';
+} from '../../core/backups/archive/inventory';
+import { type SegmentInventory } from '../../core/model/types/archive';
 import {
   isPackableSegmentName,
   PACKED_VERSION_BYTES,
   packStoredVersion,
   SegmentTable,
   unpackStoredSegment,
-} from '../../core/archive/segment-table';
+} from '../../core/backups/archive/segment-table';
 import {
   HISTORY_SUBDIRECTORY,
   walSubdirectory,
   parseStoredWalFileName,
   formatStoredWalFileName,
   type StoredWalFile,
-} from '../../core/archive/stored-files';
-import { formatWalFileName, parseWalSegmentName, type WalFile } from '../../core/archive/wal-files';
+} from '../../core/backups/archive/stored-files';
+import {
+  formatWalFileName,
+  parseWalSegmentName,
+  type WalFile,
+} from '../../core/backups/archive/wal-files';
 
 /** The number of directories to read in parallel, which bounds the work per event loop turn. */
 const READ_CONCURRENCY = 4;

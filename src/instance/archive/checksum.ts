@@ -2,8 +2,8 @@
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { finished } from 'node:stream/promises';
-import { truncateFileHash, type StoredWalFile } from '../../core/archive/stored-files';
-import { OperatingError } from '../../core/errors';
+import { truncateFileHash, type StoredWalFile } from '../../core/backups/archive/stored-files';
+import { OperatingError } from '../../core/base/errors';
 import { assertDecompressorInstalled } from './extract';
 import { getDecompressCommand, type CompressionCommand } from './filters';
 import { computeDigest } from '../../adapters/thread-hash';

@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { open, type FileHandle } from 'node:fs/promises';
 import { spawnChild } from '../../adapters/child-process/spawn';
-import { type Compression } from '../../core/archive/stored-files';
+import { type Compression } from '../../core/backups/archive/stored-files';
 import {
   CompressionProcess,
   getDecompressCommand,

@@ -1,8 +1,8 @@
 /** Decompresses an archived file and verifies its hash and size. */
 import { type FileHandle, open, rename, rm } from 'node:fs/promises';
 import { KeyedQueue } from '../../adapters/keyed-queue';
-import { truncateFileHash, type StoredWalFile } from '../../core/archive/stored-files';
-import { errorMessage, OperatingError } from '../../core/errors';
+import { truncateFileHash, type StoredWalFile } from '../../core/backups/archive/stored-files';
+import { errorMessage, OperatingError } from '../../core/base/errors';
 import { copyAndHashOutput, type FileDigest } from './copy';
 import {
   listAvailableCompressionMethods,

@@ -6,8 +6,8 @@ import { once } from 'node:events';
 import { type FileHandle } from 'node:fs/promises';
 import { type ChildProcessHandle } from '../../adapters/child-process/child';
 import { spawnChild } from '../../adapters/child-process/spawn';
-import { type Compression } from '../../core/archive/stored-files';
-import { OperatingError } from '../../core/errors';
+import { type Compression } from '../../core/backups/archive/stored-files';
+import { OperatingError } from '../../core/base/errors';
 
 /** A command that reads standard input and writes standard output. */
 export type CompressionCommand = readonly [program: string, ...programArguments: string[]];

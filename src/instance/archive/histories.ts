@@ -7,10 +7,14 @@ import { readdir, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Log } from '../../adapters/log';
 import { writeFileDurably } from '../../adapters/postgres/durable-files';
-import { parseWalSegmentName, formatWalFileName, type WalFile } from '../../core/archive/wal-files';
-import { isSegmentInTimelineHistory } from '../../core/archive/lineage-segments';
-import { errorMessage } from '../../core/errors';
-import { timelineHistoryDirectory } from '../../core/postgres/settings';
+import {
+  parseWalSegmentName,
+  formatWalFileName,
+  type WalFile,
+} from '../../core/backups/archive/wal-files';
+import { isSegmentInTimelineHistory } from '../../core/backups/archive/lineage-segments';
+import { errorMessage } from '../../core/base/errors';
+import { timelineHistoryDirectory } from '../../core/databases/settings';
 import {
   findTimelineHistory,
   newestTimelineHistory,
@@ -18,8 +22,8 @@ import {
   timelineHistoryFileName,
   type TimelineHistory,
   type TimelineHistoryFiles,
-} from '../../core/replication/timelines';
-import { type TimelineHistoryEntry } from '../../core/replication/types';
+} from '../../core/postgres/timelines';
+import { type TimelineHistoryEntry } from '../../core/postgres/replication-types';
 import { type ArchiveStore } from './archive-store';
 import { type PeerArchives } from './peer-archives';
 

@@ -1,10 +1,17 @@
 /** Tracks archived files that were found damaged or deleted and have not been replaced yet. */
 import { readdir } from 'node:fs/promises';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
-import { createSegmentInventory } from '../../core/archive/inventory';
-import { type SegmentInventory } from '../../core/archive/types';
-import { parseStoredWalFileName, type StoredWalFile } from '../../core/archive/stored-files';
-import { parseWalSegmentName, formatWalFileName, type WalFile } from '../../core/archive/wal-files';
+import { createSegmentInventory } from '../../core/backups/archive/inventory';
+import { type SegmentInventory } from '../../core/model/types/archive';
+import {
+  parseStoredWalFileName,
+  type StoredWalFile,
+} from '../../core/backups/archive/stored-files';
+import {
+  parseWalSegmentName,
+  formatWalFileName,
+  type WalFile,
+} from '../../core/backups/archive/wal-files';
 
 type Cause = 'damaged' | 'deleted';
 

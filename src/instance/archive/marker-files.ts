@@ -4,7 +4,7 @@
  */
 import { rmSync, writeFileSync } from 'node:fs';
 import { type Log } from '../../adapters/log';
-import { errorMessage } from '../../core/errors';
+import { errorMessage } from '../../core/base/errors';
 
 /**
  * Creates or removes a marker synchronously. Markers are only an optimization, so errors are logged

@@ -9,15 +9,15 @@ import {
   updateUnarchivedWalSamples,
   type WalEndPosition,
   type WalPositionSample,
-} from '../../core/archive/archive-lag';
+} from '../../core/backups/archive/archive-lag';
 import {
   segmentFileEndLsn,
   formatSegmentName,
   parseWalFileName,
   segmentNumberAtLsn,
   segmentNumberBeforeLsn,
-} from '../../core/archive/wal-files';
-import { errorMessage, OperatingError } from '../../core/errors';
+} from '../../core/backups/archive/wal-files';
+import { errorMessage, OperatingError } from '../../core/base/errors';
 import {
   comparePositions,
   hasMoved,

@@ -2,9 +2,9 @@
 import { type FileHandle } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import { pathExists } from '../../adapters/files/missing';
-import { type SegmentScanner } from '../../core/archive/segment-scanner';
-import { type WalFile } from '../../core/archive/wal-files';
-import { errorMessage, OperatingError } from '../../core/errors';
+import { type SegmentScanner } from '../../core/backups/archive/segment-scanner';
+import { type WalFile } from '../../core/backups/archive/wal-files';
+import { errorMessage, OperatingError } from '../../core/base/errors';
 import { type ArchiveStore } from './archive-store';
 import { readFileRange } from './copy';
 import { openCopyPath, readWithOpenCopy } from './salvage';

@@ -23,7 +23,7 @@ import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
-import { isOpenSegmentObsolete, type WalEndPosition } from '../../core/archive/archive-lag';
+import { isOpenSegmentObsolete, type WalEndPosition } from '../../core/backups/archive/archive-lag';
 import {
   formatSegmentName,
   parseWalFileName,
@@ -31,10 +31,10 @@ import {
   segmentNumberBeforeLsn,
   segmentStartLsn,
   type WalFile,
-} from '../../core/archive/wal-files';
+} from '../../core/backups/archive/wal-files';
 import { advanceLsn, offsetInSegment } from '../../core/postgres/lsn';
 import { type ArchiveStore } from './archive-store';
-import { OperatingError } from '../../core/errors';
+import { OperatingError } from '../../core/base/errors';
 import { listWalFilesReadyToArchive } from './ready-files';
 import { explainVolumeError } from './volume-errors';
 import {

@@ -3,23 +3,23 @@ import { createWriteStream } from 'node:fs';
 import { rm, readFile } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
 import { createTimeoutSignal } from '../../adapters/timeout';
-import { areHistoriesEqual } from '../../core/archive/compact-histories';
+import { areHistoriesEqual } from '../../core/backups/archive/compact-histories';
 import { type PeerClient } from '../../adapters/control/peer-client';
 import { type Log } from '../../adapters/log';
 import {
   containsSegment,
   createSegmentInventory,
   subtractSegmentInventory,
-} from '../../core/archive/inventory';
-import { parseStoredWalFileName } from '../../core/archive/stored-files';
+} from '../../core/backups/archive/inventory';
+import { parseStoredWalFileName } from '../../core/backups/archive/stored-files';
 import {
   parseWalSegmentName,
   formatWalFileName,
   type WalFile,
   type WalSegment,
-} from '../../core/archive/wal-files';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { type ArchivedWalInventory } from '../../core/protocol';
+} from '../../core/backups/archive/wal-files';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { type ArchivedWalInventory } from '../../core/model/protocol';
 import { extractWalFile } from './extract';
 import { type PeerFetchResult } from './restorer';
 

@@ -3,7 +3,11 @@
  */
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { parseWalFileName, formatWalFileName, type WalFile } from '../../core/archive/wal-files';
+import {
+  parseWalFileName,
+  formatWalFileName,
+  type WalFile,
+} from '../../core/backups/archive/wal-files';
 
 const READY = '.ready';
 

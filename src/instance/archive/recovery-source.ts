@@ -3,10 +3,14 @@
  * requests neither disturb the server's prefetching nor depend on the server's timeline.
  */
 import { rm, truncate } from 'node:fs/promises';
-import { containsSegment } from '../../core/archive/inventory';
-import { parseWalSegmentName, formatWalFileName, type WalFile } from '../../core/archive/wal-files';
-import { type TimelineHistoryFiles } from '../../core/replication/timelines';
-import { type ReplayRange, bytesInReplayRange } from '../../core/restore/replay-range';
+import { containsSegment } from '../../core/backups/archive/inventory';
+import {
+  parseWalSegmentName,
+  formatWalFileName,
+  type WalFile,
+} from '../../core/backups/archive/wal-files';
+import { type TimelineHistoryFiles } from '../../core/postgres/timelines';
+import { type ReplayRange, bytesInReplayRange } from '../../core/backups/restore/replay-range';
 import { WalRestorer, type WalRestorerOptions } from './restorer';
 import { createRetryResponse, openWalSocket } from './wal-socket';
 

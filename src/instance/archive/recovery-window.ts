@@ -1,9 +1,9 @@
 /** Keeps the recovery window of this server's archive current between inspections of the volume. */
-import { type WalEndPosition } from '../../core/archive/archive-lag';
-import { type BaseBackup } from '../../core/archive/backups';
-import { type RecoveryWindowReport } from '../../core/archive/types';
-import { buildCurrentWindowReport } from '../../core/archive/window-report';
-import { type TimelineHistoryFiles } from '../../core/replication/timelines';
+import { type WalEndPosition } from '../../core/backups/archive/archive-lag';
+import { type BaseBackup } from '../../core/backups/archive/backups';
+import { type RecoveryWindowReport } from '../../core/model/types/archive';
+import { buildCurrentWindowReport } from '../../core/backups/archive/window-report';
+import { type TimelineHistoryFiles } from '../../core/postgres/timelines';
 import { type ArchiveStore } from './archive-store';
 import { type OpenSegmentArchiver } from './open-segment-archiver';
 import { type DatabaseSystemIdentity } from './peer-archives';

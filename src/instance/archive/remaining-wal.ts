@@ -10,10 +10,10 @@ import {
   createDirectoryDurably,
   writeLargeFileDurably,
 } from '../../adapters/postgres/durable-files';
-import { type WalEndPosition } from '../../core/archive/archive-lag';
-import { createSegmentInventory, iterateSegments } from '../../core/archive/inventory';
-import { isSegmentInTimelineHistory } from '../../core/archive/lineage-segments';
-import { findSegmentEnd } from '../../core/archive/segment-end';
+import { type WalEndPosition } from '../../core/backups/archive/archive-lag';
+import { createSegmentInventory, iterateSegments } from '../../core/backups/archive/inventory';
+import { isSegmentInTimelineHistory } from '../../core/backups/archive/lineage-segments';
+import { findSegmentEnd } from '../../core/backups/archive/segment-end';
 import {
   type WalFile,
   type WalSegment,
@@ -23,10 +23,10 @@ import {
   segmentNumberAtLsn,
   segmentStartLsn,
   parseWalFileName,
-} from '../../core/archive/wal-files';
+} from '../../core/backups/archive/wal-files';
 import { offsetInSegment, advanceLsn } from '../../core/postgres/lsn';
 import { along } from '../../core/postgres/position';
-import { parseTimelineHistory, timelineHistoryFileName } from '../../core/replication/timelines';
+import { parseTimelineHistory, timelineHistoryFileName } from '../../core/postgres/timelines';
 import { type ArchiveStore } from './archive-store';
 import { listPartialSegments } from './open-segment';
 import { type DatabaseSystemIdentity } from './peer-archives';

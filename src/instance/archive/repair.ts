@@ -3,12 +3,22 @@ import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Log } from '../../adapters/log';
 import { createTimeoutSignal } from '../../adapters/timeout';
-import { intersectSegmentInventories, mergeSegmentInventories } from '../../core/archive/inventory';
-import { type SegmentInventory } from '../../core/archive/types';
-import { findMissingWalFiles, iterateMissingWalFiles } from '../../core/archive/missing-files';
-import { formatWalFileName, parseWalSegmentName, type WalFile } from '../../core/archive/wal-files';
-import { OperatingError } from '../../core/errors';
-import { type WalRetentionDecision } from '../../core/retention/wal';
+import {
+  intersectSegmentInventories,
+  mergeSegmentInventories,
+} from '../../core/backups/archive/inventory';
+import { type SegmentInventory } from '../../core/model/types/archive';
+import {
+  findMissingWalFiles,
+  iterateMissingWalFiles,
+} from '../../core/backups/archive/missing-files';
+import {
+  formatWalFileName,
+  parseWalSegmentName,
+  type WalFile,
+} from '../../core/backups/archive/wal-files';
+import { OperatingError } from '../../core/base/errors';
+import { type WalRetentionDecision } from '../../core/backups/retention/wal';
 import { type ArchiveStore } from './archive-store';
 import { type TimelineHistoryCache } from './histories';
 import { type DatabaseSystemIdentity, type PeerArchives } from './peer-archives';

@@ -8,7 +8,7 @@ import {
   formatWalFileName,
   segmentStartLsn,
   type WalFile,
-} from '../../core/archive/wal-files';
+} from '../../core/backups/archive/wal-files';
 import { type Lsn } from '../../core/postgres/lsn';
 
 export class ArchiveReplayTracker {

@@ -12,10 +12,10 @@ import {
   parseWalFileName,
   formatWalFileName,
   type WalFile,
-} from '../../core/archive/wal-files';
+} from '../../core/backups/archive/wal-files';
 import { KeyedQueue } from '../../adapters/keyed-queue';
 import { createTimeoutSignal } from '../../adapters/timeout';
-import { errorMessage } from '../../core/errors';
+import { errorMessage } from '../../core/base/errors';
 import { type ArchiveStore } from './archive-store';
 import { moveFileIfExists, WalSpool } from './spool';
 import {

@@ -3,7 +3,7 @@ import { mkdir, rename, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { syncDirectory, syncFile } from '../../adapters/postgres/durable-files';
-import { formatWalFileName, type WalFile } from '../../core/archive/wal-files';
+import { formatWalFileName, type WalFile } from '../../core/backups/archive/wal-files';
 import { readFileRange } from './copy';
 import { type SegmentChecker, type WalSource } from './segment-checker';
 

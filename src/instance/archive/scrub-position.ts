@@ -2,7 +2,7 @@
 import { writeFile } from 'node:fs/promises';
 import { type Log } from '../../adapters/log';
 import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
-import { errorMessage } from '../../core/errors';
+import { errorMessage } from '../../core/base/errors';
 
 export class ScrubPosition {
   readonly #path: string;

@@ -6,7 +6,7 @@
 import { stat } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
-import { errorMessage, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/base/errors';
 import { type ArchiveStore, type WalFileLocation } from './archive-store';
 import { type ScrubPosition } from './scrub-position';
 

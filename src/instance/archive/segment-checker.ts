@@ -1,12 +1,16 @@
 /** Checks the contents of WAL segments, including the records that they share with archived ones. */
 import { createHash } from 'node:crypto';
-import { doSegmentsJoin, isInsideRecord, precedingSegment } from '../../core/archive/segment-joins';
+import {
+  doSegmentsJoin,
+  isInsideRecord,
+  precedingSegment,
+} from '../../core/backups/archive/segment-joins';
 import {
   SegmentScanner,
   type SegmentScan,
   type WalOrigin,
-} from '../../core/archive/segment-scanner';
-import { truncateFileHash, type StoredWalFile } from '../../core/archive/stored-files';
+} from '../../core/backups/archive/segment-scanner';
+import { truncateFileHash, type StoredWalFile } from '../../core/backups/archive/stored-files';
 import {
   formatWalFileName,
   nextSegment,
@@ -14,8 +18,8 @@ import {
   segmentFile,
   type WalFile,
   type WalSegment,
-} from '../../core/archive/wal-files';
-import { OperatingError } from '../../core/errors';
+} from '../../core/backups/archive/wal-files';
+import { OperatingError } from '../../core/base/errors';
 import { readDecompressed, readFileRange } from './copy';
 
 interface Location {

@@ -1,6 +1,6 @@
 /** Recognizes versions of a segment that differ only after the switch record, where replay reads nothing. */
 import { createHash } from 'node:crypto';
-import { type Compression } from '../../core/archive/stored-files';
+import { type Compression } from '../../core/backups/archive/stored-files';
 import { readDecompressed } from './copy';
 import { type SegmentChecker, type WalSource } from './segment-checker';
 

@@ -1,7 +1,7 @@
 /** Maps LSNs to times, using the modification times of archived segments. */
-import { type TimestampedWalPosition } from '../../core/archive/choose-backup';
-import { type SegmentInventory } from '../../core/archive/types';
-import { formatSegmentName, segmentEndLsn } from '../../core/archive/wal-files';
+import { type TimestampedWalPosition } from '../../core/backups/archive/choose-backup';
+import { type SegmentInventory } from '../../core/model/types/archive';
+import { formatSegmentName, segmentEndLsn } from '../../core/backups/archive/wal-files';
 import { type ArchiveStore } from './archive-store';
 
 /**

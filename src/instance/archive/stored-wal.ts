@@ -2,20 +2,26 @@
 import { readFile, readdir, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
-import { withOpenSegments } from '../../core/archive/backups';
-import { mergeSegmentInventories, subtractSegmentInventory } from '../../core/archive/inventory';
-import { parseStoredWalFileName } from '../../core/archive/stored-files';
-import { type SegmentInventory } from '../../core/archive/types';
+import { withOpenSegments } from '../../core/backups/archive/backups';
+import {
+  mergeSegmentInventories,
+  subtractSegmentInventory,
+} from '../../core/backups/archive/inventory';
+import { parseStoredWalFileName } from '../../core/backups/archive/stored-files';
+import { type SegmentInventory } from '../../core/model/types/archive';
 import {
   type WalFile,
   formatWalFileName,
   parseWalSegmentName,
   segmentStartLsn,
-} from '../../core/archive/wal-files';
+} from '../../core/backups/archive/wal-files';
 import { advanceLsn } from '../../core/postgres/lsn';
-import { type TimestampedWalPosition } from '../../core/archive/choose-backup';
-import { type ArchiveWithKnownPositions, walPositionFromFile } from '../../core/restore/later-wal';
-import { walPositionsFromLostSegments } from '../../core/restore/lost-wal';
+import { type TimestampedWalPosition } from '../../core/backups/archive/choose-backup';
+import {
+  type ArchiveWithKnownPositions,
+  walPositionFromFile,
+} from '../../core/backups/restore/later-wal';
+import { walPositionsFromLostSegments } from '../../core/backups/restore/lost-wal';
 import { type ArchiveStore } from './archive-store';
 import { listPartialSegments } from './open-segment';
 import { openCopyPath } from './salvage';

@@ -1,6 +1,6 @@
 /** Translates system errors on the archive volume into messages for users. */
-import { OperatingError, type ErrorKind } from '../../core/errors';
-import { type Reason } from '../../core/reasons';
+import { OperatingError, type ErrorKind } from '../../core/base/errors';
+import { type Reason } from '../../core/base/reasons';
 
 interface VolumeProblem {
   readonly kind: ErrorKind;

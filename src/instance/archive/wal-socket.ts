@@ -5,8 +5,8 @@
  */
 import { chmod, rm } from 'node:fs/promises';
 import { createServer, type Server, type Socket } from 'node:net';
-import { parseWalFileName, type WalFile } from '../../core/archive/wal-files';
-import { errorMessage } from '../../core/errors';
+import { parseWalFileName, type WalFile } from '../../core/backups/archive/wal-files';
+import { errorMessage } from '../../core/base/errors';
 
 export type WalOperation = 'archive' | 'restore' | 'recover';
 

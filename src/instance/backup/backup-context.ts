@@ -1,9 +1,9 @@
 /** Input and result types shared by all backup methods. */
 import { type LocalConnection } from '../../adapters/postgres/local-connection';
-import { type Backup, type BackupInstruction } from '../../core/backup/types';
-import { type BackupProgress } from '../../core/backup/base-backup';
-import { type BackupFileEntry } from '../../core/backup/file-list';
-import { type ServerEnvironment } from '../../core/postgres/settings';
+import { type Backup, type BackupInstruction } from '../../core/model/types/backup';
+import { type BackupProgress } from '../../core/backups/base-backup';
+import { type BackupFileEntry } from '../../core/backups/file-list';
+import { type ServerEnvironment } from '../../core/databases/settings';
 import { type BackupCatalogue, type StoredBackup } from './catalogue';
 
 /** The server to back up, and the metadata recorded with the backup. */

@@ -12,10 +12,10 @@ import {
   CREATE_BACKUP_SLOT_SQL,
   BACKUP_END_TIMELINE_SQL,
 } from '../../adapters/postgres/sql';
-import { parseBackupLabel, type BackupStartPosition } from '../../core/backup/snapshot';
-import { OperatingError } from '../../core/errors';
+import { parseBackupLabel, type BackupStartPosition } from '../../core/backups/snapshot';
+import { OperatingError } from '../../core/base/errors';
 import { type Lsn } from '../../core/postgres/lsn';
-import { type ServerEnvironment } from '../../core/postgres/settings';
+import { type ServerEnvironment } from '../../core/databases/settings';
 
 /**
  * The timeout for starting a backup. It is long because the checkpoint can be slow after heavy

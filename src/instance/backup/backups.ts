@@ -5,21 +5,21 @@
 import { createRemainingTimeEstimator } from '../../adapters/remaining-time';
 import { withLocalConnection } from '../../adapters/postgres/local-connection';
 import { type Log } from '../../adapters/log';
-import { selectReportedBackups, summarizeBackup } from '../../core/backup/backup';
+import { selectReportedBackups, summarizeBackup } from '../../core/backups/backup';
 import {
   type BackupInstruction,
   type BackupSummary,
   type BackupTaskProgress,
   type BackupVerification,
   type DumpLoadInstruction,
-} from '../../core/backup/types';
-import { markDependentBackupsCorrupt, markAbandonedChains } from '../../core/backup/damage';
-import { type FileListScope, type BackupFileList } from '../../core/backup/file-list';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { type Report } from '../../core/protocol';
-import { type ServerEnvironment } from '../../core/postgres/settings';
-import { type TimelineHistory } from '../../core/replication/timelines';
-import { truncate } from '../../core/truncate';
+} from '../../core/model/types/backup';
+import { markDependentBackupsCorrupt, markAbandonedChains } from '../../core/backups/damage';
+import { type FileListScope, type BackupFileList } from '../../core/backups/file-list';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { type Report } from '../../core/model/protocol';
+import { type ServerEnvironment } from '../../core/databases/settings';
+import { type TimelineHistory } from '../../core/postgres/timelines';
+import { truncate } from '../../core/base/truncate';
 import { workerInterval } from '../workers/interval';
 import { type WorkerSupervisor } from '../workers/supervisor';
 import { type Worker, type WorkerRunContext } from '../workers/worker';

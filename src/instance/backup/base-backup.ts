@@ -15,9 +15,9 @@ import {
   buildPgBasebackupArguments,
   parseBaseBackupProgress,
   getEffectiveBackupCompression,
-} from '../../core/backup/base-backup';
-import { mergeWalRanges } from '../../core/backup/manifest';
-import { type BackupFileEntry } from '../../core/backup/file-list';
+} from '../../core/backups/base-backup';
+import { mergeWalRanges } from '../../core/backups/manifest';
+import { type BackupFileEntry } from '../../core/backups/file-list';
 import {
   MAIN_CONFIG_FILE,
   HBA_FILE,
@@ -25,7 +25,7 @@ import {
   SETTINGS_FILE,
   SYNC_REPLICATION_CONFIG_FILE,
   UPSTREAM_CONFIG_FILE,
-} from '../../core/postgres/settings';
+} from '../../core/databases/settings';
 import { BACKUP_CONFIG_DIRECTORY, BACKUP_DATA_DIRECTORY, BACKUP_MANIFEST_FILE } from './catalogue';
 import { checkWalSpaceReserve } from './disk-space';
 import { readManifestFiles, readManifestWalRanges } from './manifest-file';

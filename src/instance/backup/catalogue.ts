@@ -32,15 +32,15 @@ import {
   type Backup,
   type BackupVerification,
   type CataloguedBackup,
-} from '../../core/backup/types';
-import { parseBackupMetadata, parseBackupVerification } from '../../core/backup/backup-json';
-import { isBackupId } from '../../core/backup/names';
-import { type BackupFileEntry, type BackupFileList } from '../../core/backup/file-list';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { withFormatVersion } from '../../core/format-version';
-import { type Reason } from '../../core/reasons';
+} from '../../core/model/types/backup';
+import { parseBackupMetadata, parseBackupVerification } from '../../core/backups/backup-json';
+import { isBackupId } from '../../core/backups/names';
+import { type BackupFileEntry, type BackupFileList } from '../../core/backups/file-list';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { withFormatVersion } from '../../core/base/format-version';
+import { type Reason } from '../../core/base/reasons';
 import { parseFileList, renderFileList } from './file-list-json';
-import { type Permitted } from '../../core/retention/permit';
+import { type Permitted } from '../../core/backups/retention/permit';
 
 export const BACKUP_DATA_DIRECTORY = 'data';
 export const BACKUP_CONFIG_DIRECTORY = 'configuration';

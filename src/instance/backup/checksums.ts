@@ -8,7 +8,7 @@ import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline, Transform, type Readable } from 'node:stream';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
-import { type BackupFileEntry, type BackupFileList } from '../../core/backup/file-list';
+import { type BackupFileEntry, type BackupFileList } from '../../core/backups/file-list';
 import { getErrno } from '../archive/volume-errors';
 import { type WorkerRunContext } from '../workers/worker';
 import { computeDigest } from '../../adapters/thread-hash';

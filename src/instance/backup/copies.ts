@@ -12,17 +12,17 @@ import { type BackupFileRequest } from '../../adapters/control/peer-client';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { RetryWindow } from '../../adapters/retry-window';
-import { type Backup, type CataloguedBackup } from '../../core/backup/types';
-import { parseBackupMetadata } from '../../core/backup/backup-json';
-import { isSafeRelativePath } from '../../core/backup/names';
+import { type Backup, type CataloguedBackup } from '../../core/model/types/backup';
+import { parseBackupMetadata } from '../../core/backups/backup-json';
+import { isSafeRelativePath } from '../../core/backups/names';
 import {
   totalFileBytes,
   validateBackupFileList,
   type BackupFileEntry,
   type FileListScope,
   type BackupFileList,
-} from '../../core/backup/file-list';
-import { errorMessage, OperatingError } from '../../core/errors';
+} from '../../core/backups/file-list';
+import { errorMessage, OperatingError } from '../../core/base/errors';
 import {
   BACKUP_METADATA_FILE,
   BACKUP_FILE_LIST_FILENAME,

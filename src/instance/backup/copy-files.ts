@@ -7,10 +7,10 @@ import { constants } from 'node:fs';
 import { copyFile, mkdir, open, readdir, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type BackupProgress } from '../../core/backup/base-backup';
+import { type BackupProgress } from '../../core/backups/base-backup';
 import { isTablespaceVersionDirectory } from '../../adapters/postgres/tablespaces';
-import { isExcludedFromSnapshot } from '../../core/backup/snapshot';
-import { OperatingError } from '../../core/errors';
+import { isExcludedFromSnapshot } from '../../core/backups/snapshot';
+import { OperatingError } from '../../core/base/errors';
 
 /** Creates a reflink. On failure, throws and leaves no file at `to`. */
 export type ReflinkFunction = (from: string, to: string) => Promise<void>;

@@ -1,6 +1,6 @@
 /** Disk space checks for backups, which must leave space for WAL archiving on the same volume. */
 import { statfs } from 'node:fs/promises';
-import { OperatingError } from '../../core/errors';
+import { OperatingError } from '../../core/base/errors';
 
 /** Disk space reserved for WAL archiving: enough for four 16 MB WAL segments. */
 const RESERVE_BYTES = 64 * 1024 ** 2;

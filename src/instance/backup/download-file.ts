@@ -3,8 +3,8 @@ import { createHash, type Hash } from 'node:crypto';
 import { open, type FileHandle } from 'node:fs/promises';
 import { addAbortSignal, type Readable } from 'node:stream';
 import { type RetryWindow } from '../../adapters/retry-window';
-import { type BackupFileEntry } from '../../core/backup/file-list';
-import { errorMessage, OperatingError } from '../../core/errors';
+import { type BackupFileEntry } from '../../core/backups/file-list';
+import { errorMessage, OperatingError } from '../../core/base/errors';
 
 export interface FileDownload {
   /** Opens the file on the peer, starting at `offset`. */

@@ -2,7 +2,7 @@
  * Follows the databases of a dump by their OIDs. pg_dump connects by name, and a database can be
  * renamed, swapped with another, closed or dropped at any time.
  */
-import { OperatingError } from '../../core/errors';
+import { OperatingError } from '../../core/base/errors';
 
 export interface DumpedDatabase {
   /** The OID. */

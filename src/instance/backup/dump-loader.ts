@@ -3,15 +3,15 @@
  * only once, even if it fails.
  */
 import { type Log } from '../../adapters/log';
-import { describeCorruptBackup } from '../../core/backup/damage';
-import { type DumpLoadInstruction, type DumpLoadProgress } from '../../core/backup/types';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { truncateNames } from '../../core/major-upgrade/recomputation';
-import { type ServerEnvironment } from '../../core/postgres/settings';
-import { truncate } from '../../core/truncate';
+import { describeCorruptBackup } from '../../core/backups/damage';
+import { type DumpLoadInstruction, type DumpLoadProgress } from '../../core/model/types/backup';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { truncateNames } from '../../core/migration/major-upgrade/recomputation';
+import { type ServerEnvironment } from '../../core/databases/settings';
+import { truncate } from '../../core/base/truncate';
 import { type BackupCatalogue } from './catalogue';
 import { dropInterruptedLoads, loadDump } from './load-dump';
-import { type OffSiteRecall } from '../remote/recall';
+import { type OffSiteRecall } from '../off-site/recall';
 
 export interface DumpLoaderOptions {
   readonly machine: ServerEnvironment;

@@ -19,9 +19,9 @@ import {
   DUMP_PARALLEL_JOBS,
   LOCK_WAIT_TIMEOUT_MS,
   type DumpPlan,
-} from '../../core/backup/dump';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { type ServerEnvironment } from '../../core/postgres/settings';
+} from '../../core/backups/dump';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { type ServerEnvironment } from '../../core/databases/settings';
 import { BACKUP_DATA_DIRECTORY } from './catalogue';
 import { type BackupOutput, type BackupContext } from './backup-context';
 import { assertNoUnloggedRelations, describeStandbyPosition } from './standby-dump';

@@ -4,7 +4,7 @@ import { createRemainingTimeEstimator } from '../../adapters/remaining-time';
 import { mkdir } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { type Readable } from 'node:stream';
-import { parseTarArchiveName } from '../../core/backup/tar-archives';
+import { parseTarArchiveName } from '../../core/backups/tar-archives';
 
 export interface TarExtractorOptions {
   readonly signal: AbortSignal;

@@ -1,8 +1,8 @@
 /** Translates backup failures into actionable messages. */
 import { explainPostgresFailure } from '../../adapters/postgres/failures';
-import { errorMessage, OperatingError, type ErrorKind } from '../../core/errors';
-import { truncate } from '../../core/truncate';
-import { type Reason } from '../../core/reasons';
+import { errorMessage, OperatingError, type ErrorKind } from '../../core/base/errors';
+import { truncate } from '../../core/base/truncate';
+import { type Reason } from '../../core/base/reasons';
 
 export const MAX_ERROR_SUMMARY_LENGTH = 1000;
 const LINE_MAX_LENGTH = 400;

@@ -4,8 +4,8 @@ import {
   parseBackupFileList,
   type BackupFileEntry,
   type BackupFileList,
-} from '../../core/backup/file-list';
-import { withFormatVersion } from '../../core/format-version';
+} from '../../core/backups/file-list';
+import { withFormatVersion } from '../../core/base/format-version';
 
 const SLICE_LENGTH = 256 * 1024;
 /**

@@ -3,12 +3,12 @@
  * missing or a standby has replayed too little WAL since the parent backup.
  */
 import { type Log } from '../../adapters/log';
-import { type CataloguedBackup } from '../../core/backup/types';
-import { OperatingError } from '../../core/errors';
+import { type CataloguedBackup } from '../../core/model/types/backup';
+import { OperatingError } from '../../core/base/errors';
 import { takeBackup } from './take-backup';
 import { type TakeBackupOptions } from './backup-context';
-import { INCREMENTAL_DEFECT } from '../../core/backup/incremental-defect';
-import { type Reason } from '../../core/reasons';
+import { INCREMENTAL_DEFECT } from '../../core/backups/incremental-defect';
+import { type Reason } from '../../core/base/reasons';
 
 /**
  * Errors that do not trigger the fallback, because they are transient or affect full backups too.

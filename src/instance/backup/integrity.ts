@@ -11,9 +11,9 @@ import {
   describeCorruptBackup,
   isBackupCorrupt,
   selectBackupsToVerify,
-} from '../../core/backup/damage';
-import { summarizeBackup } from '../../core/backup/backup';
-import { errorMessage, OperatingError } from '../../core/errors';
+} from '../../core/backups/damage';
+import { summarizeBackup } from '../../core/backups/backup';
+import { errorMessage, OperatingError } from '../../core/base/errors';
 import { type WorkerRunContext } from '../workers/worker';
 import { BACKUP_METADATA_FILE, type BackupCatalogue } from './catalogue';
 import { findChecksumMismatch } from './checksums';

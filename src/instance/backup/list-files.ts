@@ -3,8 +3,8 @@ import { readdir, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { runProgram } from '../../adapters/postgres/programs';
 import { forEachInSlices } from '../../adapters/slices';
-import { OperatingError } from '../../core/errors';
-import { type BackupFileEntry, type BackupFileList } from '../../core/backup/file-list';
+import { OperatingError } from '../../core/base/errors';
+import { type BackupFileEntry, type BackupFileList } from '../../core/backups/file-list';
 
 /**
  * The number of files per `openssl` call, chosen to stay within the command-line length limit.

@@ -12,13 +12,16 @@ import {
   PREVIOUS_DATABASE_PREFIX,
   PREVIOUS_DATABASES_SQL,
   type PreviousDatabase,
-} from '../../core/dump-file/previous';
-import { buildReopenSql, CLOSED_DATABASES_SQL } from '../../core/dump-file/closing';
-import { buildDropMarkedRolesSql, MARKED_ROLES_SQL } from '../../core/dump-file/new-roles';
-import { STAGING_DATABASE_PREFIX } from '../../core/dump-file/sql';
-import { quoteSqlIdentifier } from '../../core/postgres/declared';
-import { type ActivityFinding, type PostgresReport } from '../../core/protocol';
-import { type VolumeSpace } from '../../core/storage/types';
+} from '../../core/databases/dump-file/previous';
+import { buildReopenSql, CLOSED_DATABASES_SQL } from '../../core/databases/dump-file/closing';
+import {
+  buildDropMarkedRolesSql,
+  MARKED_ROLES_SQL,
+} from '../../core/databases/dump-file/new-roles';
+import { STAGING_DATABASE_PREFIX } from '../../core/databases/dump-file/sql';
+import { quoteSqlIdentifier } from '../../core/databases/declared';
+import { type ActivityFinding, type PostgresReport } from '../../core/model/protocol';
+import { type VolumeSpace } from '../../core/model/types/storage';
 import { type LocalState } from '../local-state';
 import { workerInterval } from '../workers/interval';
 import { type Worker } from '../workers/worker';

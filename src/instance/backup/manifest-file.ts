@@ -4,8 +4,8 @@ import { open, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { writeLargeFileDurably } from '../../adapters/postgres/durable-files';
-import { type BackupWalRange } from '../../core/backup/types';
-import { type BackupFileEntry } from '../../core/backup/file-list';
+import { type BackupWalRange } from '../../core/model/types/backup';
+import { type BackupFileEntry } from '../../core/backups/file-list';
 import {
   parseManifestFileLine,
   parseManifestWalRanges,
@@ -14,7 +14,7 @@ import {
   renderManifestHead,
   renderManifestTail,
   type BackupManifestHead,
-} from '../../core/backup/manifest';
+} from '../../core/backups/manifest';
 import { BACKUP_MANIFEST_FILE } from './catalogue';
 
 /** The WAL ranges are at the end. This length holds those of several thousand timelines. */

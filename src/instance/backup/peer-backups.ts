@@ -2,11 +2,11 @@
 import { type PeerClient } from '../../adapters/control/peer-client';
 import { type Log } from '../../adapters/log';
 import { runWithTimeout } from '../../adapters/timeout';
-import { isBackupCorrupt } from '../../core/backup/damage';
-import { summarizeBackup } from '../../core/backup/backup';
-import { type BackupSummary } from '../../core/backup/types';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { WORKER_FAILED_CODE } from '../../core/workers';
+import { isBackupCorrupt } from '../../core/backups/damage';
+import { summarizeBackup } from '../../core/backups/backup';
+import { type BackupSummary } from '../../core/model/types/backup';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { WORKER_FAILED_CODE } from '../../core/model/workers';
 import { type WorkerRunContext } from '../workers/worker';
 import { type BackupCatalogue } from './catalogue';
 import { BackupCopier } from './copies';

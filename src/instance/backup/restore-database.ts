@@ -41,14 +41,14 @@ import {
   partitionSuperuserTocEntries,
   type PgRestoreOptions,
   type PgRestoreSection,
-} from '../../core/backup/dump';
-import { errorMessage } from '../../core/errors';
-import { DUMP_LOADER_ROLE } from '../../core/names';
+} from '../../core/backups/dump';
+import { errorMessage } from '../../core/base/errors';
+import { DUMP_LOADER_ROLE } from '../../core/base/names';
 import {
   BEGIN_TIMESCALEDB_RESTORE_SQL,
   END_TIMESCALEDB_RESTORE_SQL,
   HAS_TIMESCALEDB_SQL,
-} from '../../core/postgres/timescaledb';
+} from '../../core/databases/timescaledb';
 import { INACCESSIBLE_RELATIONS_SQL, GRANT_OWNER_PRIVILEGES_SQL } from './row-privileges';
 
 export interface RestoreDatabaseOptions

@@ -4,7 +4,7 @@
  * without changing the privileges restored from the dump. `pg_write_all_data` cannot be used,
  * because it also covers tables owned by superusers.
  */
-import { DUMP_LOADER_ROLE } from '../../core/names';
+import { DUMP_LOADER_ROLE } from '../../core/base/names';
 
 /**
  * Grants the loading role any privileges that owners have revoked from themselves. This is safe

@@ -5,7 +5,7 @@
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
-import { isBackupCorrupt } from '../../core/backup/damage';
+import { isBackupCorrupt } from '../../core/backups/damage';
 import { type WorkerRunContext } from '../workers/worker';
 import { type BackupCatalogue } from './catalogue';
 import { type BackupIntegrityChecker } from './integrity';

@@ -9,12 +9,12 @@ import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/
 import { runProgram } from '../../adapters/postgres/programs';
 import { importTablespaceMap } from '../../adapters/postgres/tablespaces';
 import { forEachInSlices } from '../../adapters/slices';
-import { listSegmentFiles } from '../../core/archive/wal-files';
-import { type BackupWalRange } from '../../core/backup/types';
-import { type BackupFileEntry } from '../../core/backup/file-list';
-import { mergeWalRanges } from '../../core/backup/manifest';
-import { computeSnapshotWalRanges } from '../../core/backup/snapshot';
-import { timelineHistoryFileName, parseTimelineHistory } from '../../core/replication/timelines';
+import { listSegmentFiles } from '../../core/backups/archive/wal-files';
+import { type BackupWalRange } from '../../core/model/types/backup';
+import { type BackupFileEntry } from '../../core/backups/file-list';
+import { mergeWalRanges } from '../../core/backups/manifest';
+import { computeSnapshotWalRanges } from '../../core/backups/snapshot';
+import { timelineHistoryFileName, parseTimelineHistory } from '../../core/postgres/timelines';
 import { BackupSession, type BackupStopResult } from './backup-session';
 import { saveConfigurationFiles } from './base-backup';
 import { BACKUP_DATA_DIRECTORY } from './catalogue';

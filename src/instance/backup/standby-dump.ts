@@ -1,6 +1,6 @@
 /** A standby lacks recent commits, which a dump records, and unlogged rows, which make it fail. */
 import { withLocalConnection } from '../../adapters/postgres/local-connection';
-import { OperatingError } from '../../core/errors';
+import { OperatingError } from '../../core/base/errors';
 import { formatNameList, MAX_LISTED_NAMES } from '../../core/postgres/contents';
 import { type TruncatedNameList } from '../../core/postgres/types';
 import { type BackupSource } from './backup-context';

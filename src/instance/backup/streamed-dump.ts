@@ -15,13 +15,13 @@ import {
   TABLE_AND_CHILDREN_SINCE,
   type StreamedDumpRequest,
   type StreamedDumpResult,
-} from '../../core/backup/streamed-dump';
+} from '../../core/backups/streamed-dump';
 import {
   buildOmissionRisksSql,
   describeOmittedRows,
   type OmissionRisk,
-} from '../../core/backup/omitted-rows';
-import { errorMessage, OperatingError } from '../../core/errors';
+} from '../../core/backups/omitted-rows';
+import { errorMessage, OperatingError } from '../../core/base/errors';
 
 const MAX_WARNINGS = 50;
 

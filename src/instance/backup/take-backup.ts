@@ -6,13 +6,17 @@ import { join } from 'node:path';
 import { writeFileDurably, readTextFileIfExists } from '../../adapters/postgres/durable-files';
 import { BACKUP_SOURCE_INFO_SQL } from '../../adapters/postgres/sql';
 import { rejectExternalTablespaces } from '../../adapters/postgres/tablespaces';
-import { describeTimelineMismatch, selectBaseBackups } from '../../core/archive/backups';
-import { isPhysicalBackup } from '../../core/backup/backup';
-import { type Backup, type BackupMethod, type CataloguedBackup } from '../../core/backup/types';
-import { estimateBackupBytes } from '../../core/backup/base-backup';
-import { totalFileBytes } from '../../core/backup/file-list';
-import { OperatingError } from '../../core/errors';
-import { parseTimelineHistory, timelineHistoryFileName } from '../../core/replication/timelines';
+import { describeTimelineMismatch, selectBaseBackups } from '../../core/backups/archive/backups';
+import { isPhysicalBackup } from '../../core/backups/backup';
+import {
+  type Backup,
+  type BackupMethod,
+  type CataloguedBackup,
+} from '../../core/model/types/backup';
+import { estimateBackupBytes } from '../../core/backups/base-backup';
+import { totalFileBytes } from '../../core/backups/file-list';
+import { OperatingError } from '../../core/base/errors';
+import { parseTimelineHistory, timelineHistoryFileName } from '../../core/postgres/timelines';
 import { RECOVERY_STATUS_SQL, type RecoveryStatusRow } from '../restore/recovery-sql';
 import { writeBaseBackup } from './base-backup';
 import { UNVERIFIED_MARKER_FILE, type StoredBackup } from './catalogue';
@@ -31,8 +35,8 @@ import {
 import {
   INCREMENTAL_DEFECT,
   mayHaveWrongVisibilityMaps,
-} from '../../core/backup/incremental-defect';
-import { type Reason } from '../../core/reasons';
+} from '../../core/backups/incremental-defect';
+import { type Reason } from '../../core/base/reasons';
 
 /** The database size query reads the attributes of every file and reports no progress. */
 const FACTS_TIMEOUT_MS = 15 * 60_000;

@@ -6,8 +6,8 @@ import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { explainPostgresFailure } from '../../adapters/postgres/failures';
 import { runProgram } from '../../adapters/postgres/programs';
 import { convertTablespaceMap } from '../../adapters/postgres/tablespaces';
-import { isPhysicalBackup } from '../../core/backup/backup';
-import { OperatingError } from '../../core/errors';
+import { isPhysicalBackup } from '../../core/backups/backup';
+import { OperatingError } from '../../core/base/errors';
 import {
   BACKUP_DATA_DIRECTORY,
   BACKUP_MANIFEST_FILE,
@@ -18,9 +18,9 @@ import { requireDiskSpace } from './disk-space';
 import { createTarExtractor } from './extract-tar';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { withWriteBehind } from '../../adapters/postgres/write-behind';
-import { type BackupFileEntry } from '../../core/backup/file-list';
-import { mayHaveWrongVisibilityMaps } from '../../core/backup/incremental-defect';
-import { parseTarArchivePath } from '../../core/backup/tar-archives';
+import { type BackupFileEntry } from '../../core/backups/file-list';
+import { mayHaveWrongVisibilityMaps } from '../../core/backups/incremental-defect';
+import { parseTarArchivePath } from '../../core/backups/tar-archives';
 import { verifyFileChecksum } from './checksums';
 import { compareWithManifest } from './verify-contents';
 import { STANDBY_RECORD_FILE } from '../manual-runs/standby-record';

@@ -7,8 +7,8 @@ import {
   TABLESPACE_MAP_FILE,
   TABLESPACE_LOCATIONS_FILE,
 } from '../../adapters/postgres/tablespaces';
-import { type BackupWalRange } from '../../core/backup/types';
-import { errorMessage, OperatingError } from '../../core/errors';
+import { type BackupWalRange } from '../../core/model/types/backup';
+import { errorMessage, OperatingError } from '../../core/base/errors';
 import { along } from '../../core/postgres/position';
 import { trimTrailingPageHeader } from '../../core/postgres/wal-page';
 import { createTarExtractor } from './extract-tar';

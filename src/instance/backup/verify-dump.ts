@@ -14,11 +14,11 @@ import {
 import { runPostgresClient } from '../../adapters/postgres/clients';
 import { runProgram } from '../../adapters/postgres/programs';
 import { TOTAL_DATABASE_SIZE_SQL, DUMP_REQUIRED_SETTINGS_SQL } from '../../adapters/postgres/sql';
-import { type BackupVerification } from '../../core/backup/types';
-import { renderDumpVerificationSettings, withInPlaceTablespaces } from '../../core/backup/dump';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { MAIN_CONFIG_FILE, HBA_FILE, type ServerEnvironment } from '../../core/postgres/settings';
-import { renderScratchServerHba } from '../../core/restore/scratch-settings';
+import { type BackupVerification } from '../../core/model/types/backup';
+import { renderDumpVerificationSettings, withInPlaceTablespaces } from '../../core/backups/dump';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { MAIN_CONFIG_FILE, HBA_FILE, type ServerEnvironment } from '../../core/databases/settings';
+import { renderScratchServerHba } from '../../core/backups/restore/scratch-settings';
 import { BACKUP_DATA_DIRECTORY, type BackupCatalogue, type StoredBackup } from './catalogue';
 import { DUMP_DATABASE_LIST_FILE, DUMP_GLOBALS_FILE } from './dump';
 import { type DumpedDatabase } from './dump-databases';

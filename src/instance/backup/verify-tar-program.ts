@@ -14,18 +14,18 @@ import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { extract, type Headers } from 'tar-stream';
-import { type BackupFileEntry } from '../../core/backup/file-list';
+import { type BackupFileEntry } from '../../core/backups/file-list';
 import {
   type ManifestFile,
   parseManifestFileLine,
   renderManifestChecksum,
-} from '../../core/backup/manifest';
+} from '../../core/backups/manifest';
 import {
   parseTarArchiveName,
   WAL_ARCHIVE_DIRECTORY,
   type TarArchive,
-} from '../../core/backup/tar-archives';
-import { errorMessage } from '../../core/errors';
+} from '../../core/backups/tar-archives';
+import { errorMessage } from '../../core/base/errors';
 import { CRC32C_START, updateCrc32c, viewOf } from '../../core/postgres/crc32c';
 
 export interface TarInspection {

@@ -1,9 +1,9 @@
 /** Verifies a stored backup: a physical one against its manifest, and a dump by restoring it. */
 import { join } from 'node:path';
-import { isPhysicalBackup } from '../../core/backup/backup';
-import { type BackupVerification } from '../../core/backup/types';
-import { OperatingError } from '../../core/errors';
-import { type ServerEnvironment } from '../../core/postgres/settings';
+import { isPhysicalBackup } from '../../core/backups/backup';
+import { type BackupVerification } from '../../core/model/types/backup';
+import { OperatingError } from '../../core/base/errors';
+import { type ServerEnvironment } from '../../core/databases/settings';
 import { BACKUP_DATA_DIRECTORY, type BackupCatalogue, type StoredBackup } from './catalogue';
 import { summarizeProgramErrors, explainBackupFailure } from './failures';
 import { hashFiles, HASH_BATCH_SIZE } from './list-files';

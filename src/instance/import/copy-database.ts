@@ -27,18 +27,18 @@ import {
 import { suspendTableOptions } from '../../adapters/postgres/import/suspended-options';
 import { SessionFactory, type SqlSession } from '../../adapters/postgres/import/session';
 import { runProgram } from '../../adapters/postgres/programs';
-import { listRewrittenTables, type TableFile } from '../../core/backup/rewritten-tables';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { formatMegabytes } from '../../core/spec/quantities';
-import { buildExclusionArguments, isExcludedEntry } from '../../core/import/exclusions';
+import { listRewrittenTables, type TableFile } from '../../core/backups/rewritten-tables';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { formatMegabytes } from '../../core/base/quantities';
+import { buildExclusionArguments, isExcludedEntry } from '../../core/migration/import/exclusions';
 import {
   canFollow,
   findReplicationObstacles,
   listIdentityChanges,
   type FollowedVersions,
-} from '../../core/import/obstacles';
-import { type InspectedDatabase } from '../../core/import/source';
-import { quoteSqlLiteral } from '../../core/postgres/declared';
+} from '../../core/migration/import/obstacles';
+import { type InspectedDatabase } from '../../core/migration/import/source';
+import { quoteSqlLiteral } from '../../core/databases/declared';
 import { restoreDatabase, type RestoreDatabaseOptions } from '../backup/restore-database';
 import { type SourceAccess } from './source-access';
 import { readSourceFingerprint, type CopiedSnapshot } from './source-changes';

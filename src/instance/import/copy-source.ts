@@ -16,33 +16,33 @@ import {
 import { SessionFactory, type SqlSession } from '../../adapters/postgres/import/session';
 import { type NewDataDirectoryOptions } from '../../adapters/postgres/new-data-directory';
 import { buildScramVerifier } from '../../adapters/postgres/scram';
-import { errorMessage } from '../../core/errors';
+import { errorMessage } from '../../core/base/errors';
 import {
   buildCreateDatabaseStatement,
   buildDatabasePropertyStatements,
   buildSettingStatement,
   listImportedSettings,
-} from '../../core/import/database-statements';
-import { listExclusions } from '../../core/import/exclusions';
+} from '../../core/migration/import/database-statements';
+import { listExclusions } from '../../core/migration/import/exclusions';
 import { type LocalPostgresAddress } from '../../adapters/postgres/local-connection';
 import { buildCopiedColumnsSql } from '../../adapters/postgres/outdated-objects-sql';
-import { truncateNames } from '../../core/major-upgrade/recomputation';
-import { buildImportNotes, estimateImportBytes } from '../../core/import/notes';
+import { truncateNames } from '../../core/migration/major-upgrade/recomputation';
+import { buildImportNotes, estimateImportBytes } from '../../core/migration/import/notes';
 import {
   chooseControlDatabase,
   findCopyObstacles,
   findFollowObstacles,
   findMissingExtensions,
   listSome,
-} from '../../core/import/obstacles';
+} from '../../core/migration/import/obstacles';
 import {
   buildImportedPasswordStatements,
   buildImportedRoleStatements,
   isImportedRole,
-} from '../../core/import/role-statements';
-import { type ImportTarget, type InspectedSource } from '../../core/import/source';
-import { type ImportSpec } from '../../core/import/types';
-import { quoteSqlIdentifier } from '../../core/postgres/declared';
+} from '../../core/migration/import/role-statements';
+import { type ImportTarget, type InspectedSource } from '../../core/migration/import/source';
+import { type ImportSpec } from '../../core/model/types/import';
+import { quoteSqlIdentifier } from '../../core/databases/declared';
 import { requireDiskSpace } from '../backup/disk-space';
 import { copyDatabase, rehearseSchema, type CopyContext } from './copy-database';
 import { writeImportManifest, type FollowedSource } from './manifest';

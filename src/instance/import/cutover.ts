@@ -1,6 +1,6 @@
 /**
  * Runs a cutover on the primary. The slow steps come first, while the source still serves clients.
- * See `core/import/types.ts` for the commit point.
+ * See `core/model/types/import.ts` for the commit point.
  */
 import { awaitWithTimeout } from '../../adapters/timeout';
 import {
@@ -38,13 +38,13 @@ import {
 import { waitForStandbys } from '../../adapters/postgres/import/standbys';
 import { restoreReferenceChecks } from '../../adapters/postgres/import/suspended-options';
 import { buildScramVerifier } from '../../adapters/postgres/scram';
-import { OperatingError } from '../../core/errors';
-import { NO_EXCLUSIONS } from '../../core/import/exclusions';
-import { listSome } from '../../core/import/obstacles';
-import { buildImportedPasswordStatements } from '../../core/import/role-statements';
-import { type SourceDatabase } from '../../core/import/source';
-import { type SourceAddress } from '../../core/import/source-address';
-import { type CutoverTask } from '../../core/import/types';
+import { OperatingError } from '../../core/base/errors';
+import { NO_EXCLUSIONS } from '../../core/migration/import/exclusions';
+import { listSome } from '../../core/migration/import/obstacles';
+import { buildImportedPasswordStatements } from '../../core/migration/import/role-statements';
+import { type SourceDatabase } from '../../core/migration/import/source';
+import { type SourceAddress } from '../../core/migration/import/source-address';
+import { type CutoverTask } from '../../core/model/types/import';
 import { type Lsn } from '../../core/postgres/lsn';
 import { finishLateCopy, rehearseLateCopy, type LateCopy } from './late-copy';
 import { type CopiedDatabase, type FollowedSource } from './manifest';

@@ -26,7 +26,7 @@ import {
   markSequencesOutdated,
 } from '../../adapters/postgres/import/sequences';
 import { SessionFactory, type SqlSession } from '../../adapters/postgres/import/session';
-import { type ImportReport } from '../../core/import/types';
+import { type ImportReport } from '../../core/model/types/import';
 import { RESTART_HINT, type SourceContext } from './cutover';
 import { readImportManifest } from './manifest';
 

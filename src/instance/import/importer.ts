@@ -5,13 +5,17 @@ import { dropPublication } from '../../adapters/postgres/import/replication';
 import { SessionFactory, type SqlSession } from '../../adapters/postgres/import/session';
 import { waitForStandbys } from '../../adapters/postgres/import/standbys';
 import { type NewDataDirectoryOptions } from '../../adapters/postgres/new-data-directory';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { type ImportOrder, type ImportReport, type ImportSpec } from '../../core/import/types';
-import { userParameters, type ServerEnvironment } from '../../core/postgres/settings';
-import { closeForImport } from '../../core/import/settings';
-import { describeOutdatedCopy } from '../../core/import/status';
-import { type Assignment, type InstanceSettings } from '../../core/protocol';
-import { truncate } from '../../core/truncate';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import {
+  type ImportOrder,
+  type ImportReport,
+  type ImportSpec,
+} from '../../core/model/types/import';
+import { userParameters, type ServerEnvironment } from '../../core/databases/settings';
+import { closeForImport } from '../../core/migration/import/settings';
+import { describeOutdatedCopy } from '../../core/migration/import/status';
+import { type Assignment, type InstanceSettings } from '../../core/model/protocol';
+import { truncate } from '../../core/base/truncate';
 import { type InstanceEnvironment } from '../environment';
 import { type AssignmentUpdate, type InstanceComponent } from '../instance-component';
 import { type LocalPostgres } from '../postgres/local-postgres';

@@ -9,7 +9,7 @@ import {
 import { copyTable } from '../../adapters/postgres/import/copy-table';
 import { syncLargeObjects } from '../../adapters/postgres/import/large-objects';
 import { type SqlSession } from '../../adapters/postgres/import/session';
-import { OperatingError } from '../../core/errors';
+import { OperatingError } from '../../core/base/errors';
 
 export interface LateCopy {
   readonly database: string;

@@ -2,9 +2,9 @@
  * Keeps clients away from data that still follows an import's source although the import is over. A
  * standby that missed the cutover has such data, and a user can force its promotion.
  */
-import { closeForImport } from '../../core/import/settings';
-import { type ServerEnvironment } from '../../core/postgres/settings';
-import { type Assignment, type InstanceSettings } from '../../core/protocol';
+import { closeForImport } from '../../core/migration/import/settings';
+import { type ServerEnvironment } from '../../core/databases/settings';
+import { type Assignment, type InstanceSettings } from '../../core/model/protocol';
 import { type AssignmentUpdate } from '../instance-component';
 import { hasLeftoverImport, removeLeftoverImport } from './following';
 

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { type Fingerprint } from '../../adapters/postgres/import/checksums';
 import { type FollowedDatabase } from '../../adapters/postgres/import/fence';
-import { type Exclusions } from '../../core/import/source';
+import { type Exclusions } from '../../core/migration/import/source';
 import { type TruncatedNameList } from '../../core/postgres/types';
 
 export const IMPORT_MANIFEST_FILE = 'pgswarm-import.json';

@@ -2,7 +2,7 @@
 import { listChanges, readFingerprint } from '../../adapters/postgres/import/checksums';
 import { readServer } from '../../adapters/postgres/import/inspect';
 import { isSourceRolledBack } from '../../adapters/postgres/import/replication';
-import { findSynchronousObstacles } from '../../core/import/obstacles';
+import { findSynchronousObstacles } from '../../core/migration/import/obstacles';
 import { describeRollback, DIFFERENCE_HINT, type SourceContext } from './cutover';
 
 const MIN_INTERVAL_MS = 30_000;

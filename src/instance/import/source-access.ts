@@ -7,14 +7,14 @@ import {
 } from '../../adapters/postgres/apply-workers';
 import { type LocalPostgresAddress } from '../../adapters/postgres/local-connection';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
-import { OperatingError } from '../../core/errors';
+import { OperatingError } from '../../core/base/errors';
 import {
   parseSourceAddress,
   renderSourceConninfo,
   type SourceAddress,
   type SourceCredentialFiles,
-} from '../../core/import/source-address';
-import { IMPORT_SECRET_FILE } from '../../core/names';
+} from '../../core/migration/import/source-address';
+import { IMPORT_SECRET_FILE } from '../../core/base/names';
 import { type InstanceEnvironment } from '../environment';
 
 export interface SourceAccess {

@@ -15,7 +15,7 @@ import {
 import { hashLargeObjects } from '../../adapters/postgres/import/large-objects';
 import { readSequences } from '../../adapters/postgres/import/sequences';
 import { type SessionFactory, type SqlSession } from '../../adapters/postgres/import/session';
-import { type InspectedDatabase } from '../../core/import/source';
+import { type InspectedDatabase } from '../../core/migration/import/source';
 import { type SourceAccess } from './source-access';
 import { computeChecksums, type SourceChecksums, type VerificationContext } from './verify-copy';
 

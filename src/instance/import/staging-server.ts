@@ -10,14 +10,14 @@ import {
   type NewDataDirectoryOptions,
 } from '../../adapters/postgres/new-data-directory';
 import { runProgram } from '../../adapters/postgres/programs';
-import { withoutSchedulers } from '../../core/import/settings';
+import { withoutSchedulers } from '../../core/migration/import/settings';
 import {
   HBA_FILE,
   LOG_LINE_PREFIX,
   MAIN_CONFIG_FILE,
   renderParameterLines,
-} from '../../core/postgres/settings';
-import { renderScratchServerHba } from '../../core/restore/scratch-settings';
+} from '../../core/databases/settings';
+import { renderScratchServerHba } from '../../core/backups/restore/scratch-settings';
 import { TemporaryServer } from '../postgres/temporary-server';
 
 export type StagingAddress = LocalPostgresAddress & { readonly majorVersion: number };

@@ -10,10 +10,10 @@ import {
 } from '../../adapters/postgres/import/checksums';
 import { type SessionFactory, type SqlSession } from '../../adapters/postgres/import/session';
 import { type NewDataDirectoryOptions } from '../../adapters/postgres/new-data-directory';
-import { describeUnreadableTables } from '../../core/import/notes';
-import { type InspectedDatabase, type SourceServer } from '../../core/import/source';
-import { renderConninfo } from '../../core/import/source-address';
-import { type ImportSpec } from '../../core/import/types';
+import { describeUnreadableTables } from '../../core/migration/import/notes';
+import { type InspectedDatabase, type SourceServer } from '../../core/migration/import/source';
+import { renderConninfo } from '../../core/migration/import/source-address';
+import { type ImportSpec } from '../../core/model/types/import';
 import { type StagingAddress } from './staging-server';
 
 export interface VerificationContext extends NewDataDirectoryOptions {

@@ -12,8 +12,8 @@ import {
 } from '../../adapters/postgres/import/checksums';
 import { waitUntilApplied } from '../../adapters/postgres/import/replication';
 import { type SqlSession } from '../../adapters/postgres/import/session';
-import { OperatingError } from '../../core/errors';
-import { quoteSqlLiteral } from '../../core/postgres/declared';
+import { OperatingError } from '../../core/base/errors';
+import { quoteSqlLiteral } from '../../core/databases/declared';
 
 export interface ComparisonSessions {
   readonly database: string;

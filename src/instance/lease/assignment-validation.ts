@@ -1,6 +1,6 @@
 /** Pure functions that decide whether to accept an assignment. */
-import { invalidatesLeaseExtensions } from '../../core/failover/lease-extension';
-import { type Assignment, type AssignedTask } from '../../core/protocol';
+import { invalidatesLeaseExtensions } from '../../core/availability/failover/lease-extension';
+import { type Assignment, type AssignedTask } from '../../core/model/protocol';
 import { type InstanceIdentity } from '../local-state';
 
 /** Returns the reason for rejecting an assignment, or null if it is acceptable. */

@@ -8,8 +8,12 @@ import { type ControlResponse, type ControlClientPort } from '../../adapters/con
 import { elapsedMs } from '../../adapters/clock';
 import { type Log } from '../../adapters/log';
 import { runAfterPendingIo } from '../../adapters/timeout';
-import { errorMessage } from '../../core/errors';
-import { HEARTBEAT_INTERVAL_MS, type HeartbeatResponse, type Report } from '../../core/protocol';
+import { errorMessage } from '../../core/base/errors';
+import {
+  HEARTBEAT_INTERVAL_MS,
+  type HeartbeatResponse,
+  type Report,
+} from '../../core/model/protocol';
 import { type InstanceIdentity } from '../local-state';
 
 export interface HeartbeatSenderPorts {

@@ -9,11 +9,14 @@
 import { elapsedMs, totalSuspendedMs } from '../../adapters/clock';
 import { type Log } from '../../adapters/log';
 import { runAfterPendingIo } from '../../adapters/timeout';
-import { isLeaseEnforced, maxUnreachablePeers } from '../../core/failover/contract';
-import { computeLeaseTimings, HEARTBEAT_LATENCY_ALLOWANCE_MS } from '../../core/failover/lease';
-import { invalidatesLeaseExtensions } from '../../core/failover/lease-extension';
-import { type LeaseContract, type HeartbeatResponse } from '../../core/protocol';
-import { type WalPosition } from '../../core/replication/types';
+import { isLeaseEnforced, maxUnreachablePeers } from '../../core/availability/failover/contract';
+import {
+  computeLeaseTimings,
+  HEARTBEAT_LATENCY_ALLOWANCE_MS,
+} from '../../core/availability/failover/lease';
+import { invalidatesLeaseExtensions } from '../../core/availability/failover/lease-extension';
+import { type LeaseContract, type HeartbeatResponse } from '../../core/model/protocol';
+import { type WalPosition } from '../../core/postgres/replication-types';
 import { type Watchdog } from './watchdog';
 import { type InstanceIdentity } from '../local-state';
 import { type PeersPort, type PostgresPort } from '../ports';

@@ -9,11 +9,11 @@ import {
   type PgUpgradeOptions,
 } from '../../adapters/postgres/pg-upgrade';
 import { queryUpstreamSize } from '../../adapters/postgres/upstream-check';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { UPGRADE_FILE_NAMES } from '../../core/major-upgrade/journal';
-import { type MajorUpgradeOrder } from '../../core/major-upgrade/protocol';
-import { renderSettings, userParameters } from '../../core/postgres/settings';
-import { truncate } from '../../core/truncate';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { UPGRADE_FILE_NAMES } from '../../core/migration/major-upgrade/journal';
+import { type MajorUpgradeOrder } from '../../core/model/protocol/major-upgrade';
+import { renderSettings, userParameters } from '../../core/databases/settings';
+import { truncate } from '../../core/base/truncate';
 import { type ActionContext } from '../action-context';
 import { checkpointBeforeShutdown } from '../postgres/checkpoint';
 import { getAssignedSettings } from '../postgres/configuration';
@@ -38,10 +38,10 @@ import {
   revertToKeptData,
   setDiscardedDataAside,
 } from './volume';
-import { COPY_GROWTH } from '../../core/major-upgrade/readiness';
-import { type Upstream, type WalPosition } from '../../core/replication/types';
+import { COPY_GROWTH } from '../../core/migration/major-upgrade/readiness';
+import { type Upstream, type WalPosition } from '../../core/postgres/replication-types';
 import { readLocalWalState } from '../rejoin/compare';
-import { measureWalEnd } from '../rollback/measure-wal';
+import { measureWalEnd } from '../outdated-state/measure-wal';
 import { bundlePath, packBundle } from './bundle';
 import { linkStandbyFiles, assertStandbyCanLink, type LinkOrder } from './link-standby';
 import {

@@ -9,12 +9,12 @@ import { type Readable } from 'node:stream';
 import { forEachConcurrently } from '../../adapters/concurrently';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { runProgram } from '../../adapters/postgres/programs';
-import { UPGRADE_FILE_NAMES } from '../../core/major-upgrade/journal';
+import { UPGRADE_FILE_NAMES } from '../../core/migration/major-upgrade/journal';
 import {
   divideUpgradedEntries,
   planStandbyLinks,
   type UpgradedEntry,
-} from '../../core/major-upgrade/relation-files';
+} from '../../core/migration/major-upgrade/relation-files';
 import { readUpgradeJournal } from './volume';
 import { syncFile } from '../../adapters/postgres/durable-files';
 

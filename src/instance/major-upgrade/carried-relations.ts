@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { type UpgradeCluster } from '../../adapters/postgres/pg-upgrade';
 import { runProgram } from '../../adapters/postgres/programs';
-import { stripFormatVersion, withFormatVersion } from '../../core/format-version';
-import { listFileNumbers } from '../../core/major-upgrade/relation-files';
-import { type CarriedRelations } from '../../core/major-upgrade/release-steps';
+import { stripFormatVersion, withFormatVersion } from '../../core/base/format-version';
+import { listFileNumbers } from '../../core/migration/major-upgrade/relation-files';
+import { type CarriedRelations } from '../../core/migration/major-upgrade/release-steps';
 import { listEntries } from './bundle';
 
 const FILE = 'pgswarm-upgrade.json';

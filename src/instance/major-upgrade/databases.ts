@@ -5,14 +5,14 @@ import {
   withLocalConnection,
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
-import { errorMessage, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/base/errors';
 import {
   describeLogicalSlotObstacle,
   findCollationObstacle,
-} from '../../core/major-upgrade/readiness';
-import { quoteSqlIdentifier } from '../../core/postgres/declared';
-import { type InstanceSettings } from '../../core/protocol';
-import { truncate } from '../../core/truncate';
+} from '../../core/migration/major-upgrade/readiness';
+import { quoteSqlIdentifier } from '../../core/databases/declared';
+import { type InstanceSettings } from '../../core/model/protocol';
+import { truncate } from '../../core/base/truncate';
 
 const QUERY_MAX_MS = 60_000;
 const UPDATE_MAX_MS = 3_600_000;

@@ -2,9 +2,9 @@
 import { statfs } from 'node:fs/promises';
 import { type Log } from '../../adapters/log';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { computeCopyReserveBytes } from '../../core/major-upgrade/archive-files';
-import { type MajorUpgradeReport } from '../../core/major-upgrade/protocol';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { computeCopyReserveBytes } from '../../core/backups/earlier-systems/archive-files';
+import { type MajorUpgradeReport } from '../../core/model/protocol/major-upgrade';
 import { type Archive } from '../archive/archive';
 import { type BackupManager } from '../backup/backups';
 import { BackupCatalogue } from '../backup/catalogue';

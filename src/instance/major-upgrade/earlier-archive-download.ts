@@ -5,15 +5,15 @@ import { type EarlierArchiveAnswers } from '../../adapters/control/earlier-archi
 import { type PeerClient } from '../../adapters/control/peer-client';
 import { type Log } from '../../adapters/log';
 import { createDirectoryDurably, syncDirectory } from '../../adapters/postgres/durable-files';
-import { parseStoredWalFileName } from '../../core/archive/stored-files';
-import { isBackupCorrupt } from '../../core/backup/damage';
-import { OperatingError } from '../../core/errors';
+import { parseStoredWalFileName } from '../../core/backups/archive/stored-files';
+import { isBackupCorrupt } from '../../core/backups/damage';
+import { OperatingError } from '../../core/base/errors';
 import {
   isCopiedFolder,
   selectMissingFiles,
   type EarlierArchiveContents,
   type EarlierArchiveFile,
-} from '../../core/major-upgrade/archive-files';
+} from '../../core/backups/earlier-systems/archive-files';
 import { detectWalFileCorruption } from '../archive/checksum';
 import { type BackupCatalogue } from '../backup/catalogue';
 import { BackupCopier } from '../backup/copies';

@@ -4,15 +4,15 @@ import { basename, dirname, join } from 'node:path';
 import { type EarlierArchivePort } from '../../adapters/control/earlier-archive-api';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { type Log } from '../../adapters/log';
-import { type BackupFileEntry } from '../../core/backup/file-list';
-import { errorMessage } from '../../core/errors';
+import { type BackupFileEntry } from '../../core/backups/file-list';
+import { errorMessage } from '../../core/base/errors';
 import {
   isCopiedFileName,
   isCopiedFolder,
   selectOfferedBackups,
   type EarlierArchiveContents,
   type EarlierArchiveFile,
-} from '../../core/major-upgrade/archive-files';
+} from '../../core/backups/earlier-systems/archive-files';
 import { assertSupportedArchiveFormat } from '../archive/format-file';
 import { BackupCatalogue, type BackupCatalogueOptions } from '../backup/catalogue';
 import { BackupCopier, openInside, type BackupFileHandle } from '../backup/copies';

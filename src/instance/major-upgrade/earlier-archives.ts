@@ -3,14 +3,14 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { createDirectoryDurably, writeFileDurably } from '../../adapters/postgres/durable-files';
-import { type Backup } from '../../core/backup/types';
+import { type Backup } from '../../core/model/types/backup';
 import {
   formatSystemChange,
   parseSystemChanges,
   SYSTEM_CHANGES_DIRECTORY,
-} from '../../core/major-upgrade/history';
-import { type SystemChange } from '../../core/major-upgrade/types';
-import { type EarlierBackup } from '../../core/major-upgrade/protocol';
+} from '../../core/backups/earlier-systems/history';
+import { type SystemChange } from '../../core/model/types/major-upgrade';
+import { type EarlierBackup } from '../../core/model/protocol/major-upgrade';
 import { BackupCatalogue } from '../backup/catalogue';
 
 export async function storeSystemChanges(

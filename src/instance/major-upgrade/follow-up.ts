@@ -1,12 +1,12 @@
 /** Reports the server's major versions, and runs the background work that follows an upgrade. */
-import { selectReportedEarlierBackups } from '../../core/backup/backup';
+import { selectReportedEarlierBackups } from '../../core/backups/backup';
 import {
   type MajorUpgradeReport,
   type UpgradeFollowUp,
   type EarlierBackup,
-} from '../../core/major-upgrade/protocol';
-import { countUnreportedBackups } from '../../core/major-upgrade/expiry';
-import { type Report } from '../../core/protocol';
+} from '../../core/model/protocol/major-upgrade';
+import { countUnreportedBackups } from '../../core/backups/earlier-systems/expiry';
+import { type Report } from '../../core/model/protocol';
 import { type ActionDependencies } from '../action-context';
 import { type AssignmentUpdate, type InstanceComponent } from '../instance-component';
 import { getAssignedSettings } from '../postgres/configuration';

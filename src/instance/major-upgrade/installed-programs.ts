@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { fallbackIfNotFound, pathExists } from '../../adapters/files/missing';
 import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
 import { detectPostgresMajorVersion } from '../../adapters/postgres/new-data-directory';
-import { OperatingError } from '../../core/errors';
+import { OperatingError } from '../../core/base/errors';
 import { type InstanceEnvironment } from '../environment';
 
 type Paths = Pick<InstanceEnvironment, 'binDirectory' | 'programsDirectory' | 'runDirectory'>;

@@ -1,5 +1,5 @@
 /** Notices that the old data is incomplete, for example because a user needed its disk space. */
-import { type MajorUpgradeReport } from '../../core/major-upgrade/protocol';
+import { type MajorUpgradeReport } from '../../core/model/protocol/major-upgrade';
 import { type ActionDependencies } from '../action-context';
 import { type Worker, type WorkerRunContext } from '../workers/worker';
 import { findUndoWalDamage } from './undo-copy';

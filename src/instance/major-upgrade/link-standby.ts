@@ -1,8 +1,8 @@
 /** Builds a standby's upgraded data directory from its own files and the primary's bundle. */
 import { rm, writeFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { type MajorUpgradeOrder } from '../../core/major-upgrade/protocol';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { type MajorUpgradeOrder } from '../../core/model/protocol/major-upgrade';
 import { type ActionContext } from '../action-context';
 import { writeStandbySignal } from '../postgres/data-directory';
 import { dataDirectory } from '../volume/volume';

@@ -7,12 +7,12 @@ import {
   type PgUpgradeOptions,
 } from '../../adapters/postgres/pg-upgrade';
 import { runProgram } from '../../adapters/postgres/programs';
-import { errorMessage } from '../../core/errors';
-import { renderUpgradeSettings } from '../../core/major-upgrade/settings';
-import { type UpgradeRehearsal, type UpgradeTarget } from '../../core/major-upgrade/types';
-import { MAIN_CONFIG_FILE, userParameters } from '../../core/postgres/settings';
-import { type InstanceSettings } from '../../core/protocol';
-import { truncate } from '../../core/truncate';
+import { errorMessage } from '../../core/base/errors';
+import { renderUpgradeSettings } from '../../core/migration/major-upgrade/settings';
+import { type UpgradeRehearsal, type UpgradeTarget } from '../../core/model/types/major-upgrade';
+import { MAIN_CONFIG_FILE, userParameters } from '../../core/databases/settings';
+import { type InstanceSettings } from '../../core/model/protocol';
+import { truncate } from '../../core/base/truncate';
 import { type ScratchDirectory } from '../restore/scratch';
 import { type ScratchServer } from '../restore/scratch-server';
 import { refreshStatistics, rejectUnsupportedObjects, updateExtensions } from './databases';
@@ -27,7 +27,7 @@ import { bundlePath, linkFromBundle, packBundle } from './bundle';
 import { recordCarriedRelations } from './carried-relations';
 import { measureRelations } from './undo-copy';
 import { findOutdatedObjects } from '../../adapters/postgres/outdated-objects';
-import { describeRehearsedObjects } from '../../core/major-upgrade/release-steps';
+import { describeRehearsedObjects } from '../../core/migration/major-upgrade/release-steps';
 import { mkdir } from 'node:fs/promises';
 
 /** What a rehearsal leaves out: stopping the servers, and the messages between them and the operator. */

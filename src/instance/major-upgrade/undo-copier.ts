@@ -1,7 +1,10 @@
 /** Makes, extends and discards the undo copy in the background, so that no action waits for it. */
-import { errorMessage } from '../../core/errors';
-import { type MajorUpgradeReport, type UpgradeFollowUp } from '../../core/major-upgrade/protocol';
-import { truncate } from '../../core/truncate';
+import { errorMessage } from '../../core/base/errors';
+import {
+  type MajorUpgradeReport,
+  type UpgradeFollowUp,
+} from '../../core/model/protocol/major-upgrade';
+import { truncate } from '../../core/base/truncate';
 import { type ActionDependencies } from '../action-context';
 import { checkpointBeforeShutdown } from '../postgres/checkpoint';
 import { readVolumeMarkers } from '../volume/volume';

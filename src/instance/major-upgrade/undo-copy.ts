@@ -28,11 +28,11 @@ import {
   parseWalSegmentName,
   segmentNumberBeforeLsn,
   segmentStartLsn,
-} from '../../core/archive/wal-files';
-import { OperatingError } from '../../core/errors';
-import { needsUndoCopy, UPGRADE_FILE_NAMES } from '../../core/major-upgrade/journal';
-import { COPY_GROWTH } from '../../core/major-upgrade/readiness';
-import { type WalPosition } from '../../core/replication/types';
+} from '../../core/backups/archive/wal-files';
+import { OperatingError } from '../../core/base/errors';
+import { needsUndoCopy, UPGRADE_FILE_NAMES } from '../../core/migration/major-upgrade/journal';
+import { COPY_GROWTH } from '../../core/migration/major-upgrade/readiness';
+import { type WalPosition } from '../../core/postgres/replication-types';
 import { type ActionDependencies } from '../action-context';
 import { checkDataVolumeReserve } from '../backup/disk-space';
 import { findWalDamage } from '../backup/verify-contents';

@@ -1,5 +1,5 @@
 /**
- * Carries out the file system steps in `core/major-upgrade/journal.ts`. PostgreSQL must be stopped,
+ * Carries out the file system steps in `core/migration/major-upgrade/journal.ts`. PostgreSQL must be stopped,
  * except to release the kept data.
  */
 import { readdir, rename } from 'node:fs/promises';
@@ -17,8 +17,8 @@ import {
   moveTablespacesToLocations,
   removeLaterTablespaceVersions,
 } from '../../adapters/postgres/tablespaces';
-import { OperatingError } from '../../core/errors';
-import { stripFormatVersion, withFormatVersion } from '../../core/format-version';
+import { OperatingError } from '../../core/base/errors';
+import { stripFormatVersion, withFormatVersion } from '../../core/base/format-version';
 import {
   describeKeptData,
   nextUpgradeFileStep,
@@ -26,8 +26,8 @@ import {
   type UpgradeFileStep,
   type UpgradeJournal,
   needsUndoCopy,
-} from '../../core/major-upgrade/journal';
-import { type KeptDataReport } from '../../core/major-upgrade/protocol';
+} from '../../core/migration/major-upgrade/journal';
+import { type KeptDataReport } from '../../core/model/protocol/major-upgrade';
 import { updateTagFile } from '../volume/tag-file';
 import { runProgram } from '../../adapters/postgres/programs';
 

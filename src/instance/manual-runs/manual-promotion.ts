@@ -8,12 +8,12 @@ import { isDeepStrictEqual } from 'node:util';
 import { KeyedQueue } from '../../adapters/keyed-queue';
 import { type Log } from '../../adapters/log';
 import { removeFileDurably } from '../../adapters/postgres/durable-files';
-import { errorMessage } from '../../core/errors';
+import { errorMessage } from '../../core/base/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import { along, hasReached, positionAt } from '../../core/postgres/position';
-import { type ControlData } from '../../core/protocol';
-import { parseTimelineHistory, type TimelineHistory } from '../../core/replication/timelines';
-import { type WalPosition } from '../../core/replication/types';
+import { type ControlData } from '../../core/model/protocol';
+import { parseTimelineHistory, type TimelineHistory } from '../../core/postgres/timelines';
+import { type WalPosition } from '../../core/postgres/replication-types';
 import { hasBackupLabel, hasStandbySignal } from '../postgres/data-directory';
 import {
   manualPromotionMarkerPath,

@@ -16,12 +16,12 @@ import {
 import { findUnreadableWal } from '../../adapters/postgres/readable-wal';
 import { resetWal } from '../../adapters/postgres/reset-wal';
 import { recoverInSingleUserMode } from '../../adapters/postgres/rewind';
-import { parseWalFileName } from '../../core/archive/wal-files';
-import { parseTimelineHistory, timelineHistoryFileName } from '../../core/replication/timelines';
-import { OperatingError } from '../../core/errors';
+import { parseWalFileName } from '../../core/backups/archive/wal-files';
+import { parseTimelineHistory, timelineHistoryFileName } from '../../core/postgres/timelines';
+import { OperatingError } from '../../core/base/errors';
 import { along, positionAt } from '../../core/postgres/position';
-import { type AssignedTask } from '../../core/protocol';
-import { renderHistoryWithGap } from '../../core/replication/wal-gap';
+import { type AssignedTask } from '../../core/model/protocol';
+import { renderHistoryWithGap } from '../../core/postgres/wal-gap';
 import { type ActionDependencies } from '../action-context';
 import {
   findManualFork,

@@ -5,9 +5,9 @@
 import { join } from 'node:path';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { type Lsn } from '../../core/postgres/lsn';
-import { type ControlData } from '../../core/protocol';
-import { isInTimelineHistory, timelineHistoryFileName } from '../../core/replication/timelines';
-import { type TimelineHistoryEntry, type WalPosition } from '../../core/replication/types';
+import { type ControlData } from '../../core/model/protocol';
+import { isInTimelineHistory, timelineHistoryFileName } from '../../core/postgres/timelines';
+import { type TimelineHistoryEntry, type WalPosition } from '../../core/postgres/replication-types';
 
 export interface ManualPromotion {
   readonly timeline: number;

@@ -5,7 +5,7 @@
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
-import { parseWalFileName } from '../../core/archive/wal-files';
+import { parseWalFileName } from '../../core/backups/archive/wal-files';
 import { readManualTimeline } from './manual-timeline';
 
 /**

@@ -5,7 +5,7 @@ import {
   removeFileDurably,
   writeFileDurably,
 } from '../../adapters/postgres/durable-files';
-import { type WalPosition } from '../../core/replication/types';
+import { type WalPosition } from '../../core/postgres/replication-types';
 import { readVolumeMarkers } from '../volume/volume';
 
 export const STANDBY_RECORD_FILE = 'pgswarm-standby';

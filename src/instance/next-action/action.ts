@@ -1,10 +1,17 @@
 /** The actions that an instance performs, one at a time, and the rules for aborting them. */
 import { type Lsn } from '../../core/postgres/lsn';
-import { type BootstrapRestoreConfig, type InPlaceRestoreRequest } from '../../core/restore/types';
-import { type SyncOverride, type SyncStandbySet, type AssignedTask } from '../../core/protocol';
-import { type ImportSpec } from '../../core/import/types';
-import { type MajorUpgradeOrder } from '../../core/major-upgrade/protocol';
-import { type Upstream } from '../../core/replication/types';
+import {
+  type BootstrapRestoreConfig,
+  type InPlaceRestoreRequest,
+} from '../../core/model/types/restore';
+import {
+  type SyncOverride,
+  type SyncStandbySet,
+  type AssignedTask,
+} from '../../core/model/protocol';
+import { type ImportSpec } from '../../core/model/types/import';
+import { type MajorUpgradeOrder } from '../../core/model/protocol/major-upgrade';
+import { type Upstream } from '../../core/postgres/replication-types';
 
 export type InstanceAction =
   | {

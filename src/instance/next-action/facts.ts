@@ -7,11 +7,11 @@ import {
   type ServerProblem,
   type AssignedTask,
   type VolumeReport,
-} from '../../core/protocol';
+} from '../../core/model/protocol';
 import { type RejoinState } from '../rejoin/rejoin-method';
 import { type VolumeMarkers } from '../volume/volume';
-import { type UpgradeAttemptReport } from '../../core/major-upgrade/protocol';
-import { type Upstream } from '../../core/replication/types';
+import { type UpgradeAttemptReport } from '../../core/model/protocol/major-upgrade';
+import { type Upstream } from '../../core/postgres/replication-types';
 
 /** The operations that the lease permits. */
 export interface LeasePermissions {

@@ -5,8 +5,8 @@
 import { positionAt } from '../../core/postgres/position';
 import { type PhysicalSlotInfo } from '../../adapters/postgres/observe';
 import { planSlotChanges, findSlotsToAdvance } from '../../adapters/postgres/slots';
-import { type SyncStandbySet, type AssignedTask } from '../../core/protocol';
-import { renderSynchronousStandbyNames } from '../../core/replication/sync';
+import { type SyncStandbySet, type AssignedTask } from '../../core/model/protocol';
+import { renderSynchronousStandbyNames } from '../../core/availability/replication/sync';
 import { type InstanceAction } from './action';
 import { type LocalServerState } from './facts';
 

@@ -7,10 +7,10 @@
  * after it is assigned a role. A data directory with `standby.signal` becomes primary only by
  * promotion, which starts a new timeline.
  */
-import { type ServerProblem, type AssignedTask, type VolumeTag } from '../../core/protocol';
-import { type Upstream } from '../../core/replication/types';
-import { hasNoDataDirectory } from '../../core/restore/lost-volume';
-import { type InPlaceRestoreRequest } from '../../core/restore/types';
+import { type ServerProblem, type AssignedTask, type VolumeTag } from '../../core/model/protocol';
+import { type Upstream } from '../../core/postgres/replication-types';
+import { hasNoDataDirectory } from '../../core/backups/restore/lost-volume';
+import { type InPlaceRestoreRequest } from '../../core/model/types/restore';
 import { type InstanceAction } from './action';
 import { planPrimaryActions } from './primary-actions';
 import { planStandbyActions, planRequestedReclone } from './standby-actions';

@@ -1,5 +1,5 @@
 /** Chooses the actions that start and maintain a primary. */
-import { type AssignedTask, type PostgresReport } from '../../core/protocol';
+import { type AssignedTask, type PostgresReport } from '../../core/model/protocol';
 import { type InstanceAction } from './action';
 import { isPostgresRunning, type LocalServerState } from './facts';
 import {

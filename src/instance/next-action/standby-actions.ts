@@ -1,12 +1,12 @@
 /**
  * Chooses the actions that make a server a streaming standby, with a rewind or reclone if needed.
  */
-import { isShutDownAt } from '../../core/failover/pending-promotion';
-import { getStreamingSource } from '../../core/postgres/settings';
-import { type AssignedTask } from '../../core/protocol';
-import { type Reason } from '../../core/reasons';
-import { isReplayPaused } from '../../core/replication/paused-replay';
-import { type Upstream } from '../../core/replication/types';
+import { isShutDownAt } from '../../core/availability/failover/pending-promotion';
+import { getStreamingSource } from '../../core/databases/settings';
+import { type AssignedTask } from '../../core/model/protocol';
+import { type Reason } from '../../core/base/reasons';
+import { isReplayPaused } from '../../core/availability/replication/paused-replay';
+import { type Upstream } from '../../core/postgres/replication-types';
 import { isStreaming } from '../postgres/stream-failures';
 import {
   chooseRejoinMethod,

@@ -5,12 +5,12 @@
  * Commits that were acknowledged in the meantime may exist only on the primary. A marker therefore
  * remains until the standbys have flushed them, which takes the same steps as a new guarantee.
  */
-import { type PrimaryReport, type SyncStandbySet } from '../../core/protocol';
+import { type PrimaryReport, type SyncStandbySet } from '../../core/model/protocol';
 import {
   initialSyncState,
   nextSyncStep,
   renderSynchronousStandbyNames,
-} from '../../core/replication/sync';
+} from '../../core/availability/replication/sync';
 import { type InstanceAction } from './action';
 import { type LocalServerState } from './facts';
 import { planSyncStandbyUpdate } from './maintenance-actions';

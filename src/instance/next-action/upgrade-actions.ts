@@ -1,5 +1,5 @@
 /** Chooses the actions of a major upgrade. */
-import { type MajorUpgradeOrder } from '../../core/major-upgrade/protocol';
+import { type MajorUpgradeOrder } from '../../core/model/protocol/major-upgrade';
 import { type InstanceAction, getUpgradeOrder } from './action';
 import { type LocalServerState } from './facts';
 

@@ -6,21 +6,21 @@ import {
   withLocalConnection,
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
-import { listActivityFindings, listWriters } from '../../core/activity/findings';
-import { listLoginNames } from '../../core/activity/logins';
+import { listActivityFindings, listWriters } from '../../core/databases/activity/findings';
+import { listLoginNames } from '../../core/databases/activity/logins';
 import {
   findFailingSessions,
   findRepeatedCrashes,
   findWaitingCommits,
   type Occurrence,
-} from '../../core/activity/recurring';
-import { type ActivitySample, type DatabaseStatistics } from '../../core/activity/sample';
-import { type PostgresStatistics } from '../../core/metrics/postgres';
+} from '../../core/databases/activity/recurring';
+import { type ActivitySample, type DatabaseStatistics } from '../../core/databases/activity/sample';
+import { type PostgresStatistics } from '../../core/reporting/metrics/postgres';
 import {
   type ActivityFinding,
   type PostgresReport,
   type ServerActivity,
-} from '../../core/protocol';
+} from '../../core/model/protocol';
 import { type InstanceComponent } from '../instance-component';
 import { type LocalState } from '../local-state';
 import { workerInterval } from '../workers/interval';
@@ -30,8 +30,8 @@ import { type IncidentLog } from './incident-log';
 import { StoppedProcesses } from './stopped-processes';
 import { RoleSchedule } from './role-schedule';
 import { listSessions } from '../../adapters/postgres/sessions';
-import { computeTransactionRate, hasNotableSessions } from '../../core/activity/sessions';
-import { errorMessage, OperatingError } from '../../core/errors';
+import { computeTransactionRate, hasNotableSessions } from '../../core/databases/activity/sessions';
+import { errorMessage, OperatingError } from '../../core/base/errors';
 
 const POLL_MS = 1000;
 const INITIAL_DELAY_MS = workerInterval(2000);

@@ -4,7 +4,7 @@ import { listUnloggedTables } from '../../adapters/postgres/contents';
 import { explainPostgresFailure } from '../../adapters/postgres/failures';
 import { LocalConnection } from '../../adapters/postgres/local-connection';
 import { CHECKPOINT_SQL, FILL_WAL_SEGMENT_SQL } from '../../adapters/postgres/sql';
-import { errorMessage, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/base/errors';
 import {
   CHECKPOINT_STALL_WARNING_MS,
   shouldRepeatCheckpoint,

@@ -5,16 +5,16 @@
 import { KeyedQueue } from '../../adapters/keyed-queue';
 import { checkHba, checkSettings } from '../../adapters/postgres/check-configuration';
 import { readHotStandbyLimits } from '../../adapters/postgres/control-data';
-import { errorMessage, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/base/errors';
 import { type HotStandbyLimits } from '../../core/postgres/limits';
-import { type InstanceSettings, type PostgresReport } from '../../core/protocol';
+import { type InstanceSettings, type PostgresReport } from '../../core/model/protocol';
 import {
   renderHba,
   renderRestoreInspectionHba,
   withPoolerAddresses,
-} from '../../core/postgres/hba-file';
-import { getRequiredStandbyLimits, renderSettings } from '../../core/postgres/settings';
-import { type Reason } from '../../core/reasons';
+} from '../../core/databases/access/hba-file';
+import { getRequiredStandbyLimits, renderSettings } from '../../core/databases/settings';
+import { type Reason } from '../../core/base/reasons';
 import {
   editHbaFile,
   hasSettingsFile,

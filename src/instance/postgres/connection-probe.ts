@@ -10,10 +10,10 @@ import {
   PROBES_UNTIL_HUNG,
   PROBES_UNTIL_REPORTED,
   type UnansweredProbe,
-} from '../../core/activity/hang';
+} from '../../core/databases/activity/hang';
 import { findWaitingLogins } from '../../adapters/postgres/processes';
-import { CATALOG_LOCKED } from '../../core/activity/logins';
-import { type ActivityFinding } from '../../core/protocol';
+import { CATALOG_LOCKED } from '../../core/databases/activity/logins';
+import { type ActivityFinding } from '../../core/model/protocol';
 import { type InstanceComponent } from '../instance-component';
 import { type Worker } from '../workers/worker';
 import { type LocalPostgres } from './local-postgres';

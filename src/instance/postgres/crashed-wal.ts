@@ -4,10 +4,10 @@
  */
 import { join } from 'node:path';
 import { pathExists } from '../../adapters/files/missing';
-import { segmentNameAtLsn } from '../../core/archive/wal-files';
-import { OperatingError } from '../../core/errors';
+import { segmentNameAtLsn } from '../../core/backups/archive/wal-files';
+import { OperatingError } from '../../core/base/errors';
 import { positionAt } from '../../core/postgres/position';
-import { type ForkPoint } from '../../core/replication/timelines';
+import { type ForkPoint } from '../../core/postgres/timelines';
 import { type ActionDependencies } from '../action-context';
 import { createWalDumpSource, readLocalWalState } from '../rejoin/compare';
 import { type LostWalSearch, findLostWal, isCrashedPrimary } from '../rejoin/lost-wal';

@@ -7,9 +7,9 @@ import {
   removeFileDurably,
   writeFileDurably,
 } from '../../adapters/postgres/durable-files';
-import { listFallbackSettings } from '../../core/postgres/fallback-settings';
+import { listFallbackSettings } from '../../core/databases/fallback-settings';
 import { type HotStandbyLimits } from '../../core/postgres/limits';
-import { type SyncStandbySet } from '../../core/protocol';
+import { type SyncStandbySet } from '../../core/model/protocol';
 import {
   MAIN_CONFIG_FILE,
   HBA_FILE,
@@ -31,8 +31,8 @@ import {
   UPSTREAM_CONFIG_FILE,
   applyRequiredStandbyLimits,
   type ServerEnvironment,
-} from '../../core/postgres/settings';
-import { type Upstream } from '../../core/replication/types';
+} from '../../core/databases/settings';
+import { type Upstream } from '../../core/postgres/replication-types';
 
 const STANDBY_SIGNAL = 'standby.signal';
 const KEPT_HBA_FILE = `${HBA_FILE}.kept`;

@@ -5,14 +5,14 @@
 import { type Log } from '../../adapters/log';
 import { inspectDatabases } from '../../adapters/postgres/contents';
 import { type LocalPostgresAddress } from '../../adapters/postgres/local-connection';
-import { type PostgresReport } from '../../core/protocol';
+import { type PostgresReport } from '../../core/model/protocol';
 import { type LocalState } from '../local-state';
 import { workerInterval } from '../workers/interval';
 import { type Worker, type WorkerRunContext } from '../workers/worker';
 import { RoleSchedule } from './role-schedule';
 import { findOutdatedObjects } from '../../adapters/postgres/outdated-objects';
 import { readCarriedRelations, recordCarriedRelations } from '../major-upgrade/carried-relations';
-import { type CarriedRelations } from '../../core/major-upgrade/release-steps';
+import { type CarriedRelations } from '../../core/migration/major-upgrade/release-steps';
 import { type UpgradeCluster } from '../../adapters/postgres/pg-upgrade';
 
 const POLL_MS = 1000;

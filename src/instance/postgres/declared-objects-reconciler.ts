@@ -15,11 +15,11 @@ import { type Log } from '../../adapters/log';
 import {
   describeDeclaringCluster,
   type DeclaringCluster,
-} from '../../core/postgres/declared-record';
-import { type ServerEnvironment } from '../../core/postgres/settings';
-import { type InstanceSettings } from '../../core/protocol';
-import { rolePasswordFileName } from '../../core/names';
-import { type RoleSpec } from '../../core/spec/spec';
+} from '../../core/databases/declared-record';
+import { type ServerEnvironment } from '../../core/databases/settings';
+import { type InstanceSettings } from '../../core/model/protocol';
+import { rolePasswordFileName } from '../../core/base/names';
+import { type RoleSpec } from '../../core/model/spec/spec';
 import { type ServerSecrets } from '../cluster-keys';
 import { type LocalState } from '../local-state';
 import { type LocalPostgres } from './local-postgres';

@@ -1,7 +1,10 @@
 /** Keeps the log messages that reveal a damaged page, or sessions that PostgreSQL cannot serve. */
 import { type LogEntry } from '../../adapters/postgres/log-line';
-import { type PageAddress } from '../../core/activity/corruption';
-import { OCCURRENCES_UNTIL_REPORTED, type Occurrence } from '../../core/activity/recurring';
+import { type PageAddress } from '../../core/databases/activity/corruption';
+import {
+  OCCURRENCES_UNTIL_REPORTED,
+  type Occurrence,
+} from '../../core/databases/activity/recurring';
 import { PAGES_PER_FILE } from '../../core/postgres/page-checksum';
 
 /**

@@ -8,8 +8,8 @@
  */
 import { CURRENT_SETTING_SQL } from '../../adapters/postgres/sql';
 import { type HotStandbyLimits } from '../../core/postgres/limits';
-import { type ServerEnvironment, getRequiredStandbyLimits } from '../../core/postgres/settings';
-import { isReplayPaused } from '../../core/replication/paused-replay';
+import { type ServerEnvironment, getRequiredStandbyLimits } from '../../core/databases/settings';
+import { isReplayPaused } from '../../core/availability/replication/paused-replay';
 import { type LocalPostgres } from './local-postgres';
 import { QUERY_TIMEOUT_MS } from './server-waits';
 import { loadPrimaryParameterLimits } from './configuration';

@@ -31,11 +31,15 @@ import { readStandbyControlData } from '../../adapters/postgres/standby-timeline
 import { countWalBytesAfterLsn } from '../../adapters/postgres/wal-end';
 import { type Log } from '../../adapters/log';
 import { OutOfMemoryDetector } from '../../adapters/out-of-memory';
-import { errorMessage, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/base/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import { hasReached, type Position, positionAt } from '../../core/postgres/position';
-import { type ControlData, type PostgresReport, type ServerProblem } from '../../core/protocol';
-import { type ForkPoint } from '../../core/replication/timelines';
+import {
+  type ControlData,
+  type PostgresReport,
+  type ServerProblem,
+} from '../../core/model/protocol';
+import { type ForkPoint } from '../../core/postgres/timelines';
 import { type CheckpointMonitor } from './checkpoint-progress';
 import {
   hasPostgresData,

@@ -19,12 +19,12 @@ import {
   writeSubscriptionPassfiles,
   type SubscriptionCheckResult,
 } from '../../adapters/postgres/subscriptions';
-import { subscriptionPasswordFile } from '../../core/names';
-import { type ServerEnvironment } from '../../core/postgres/settings';
+import { subscriptionPasswordFile } from '../../core/base/names';
+import { type ServerEnvironment } from '../../core/databases/settings';
 import {
   type LogicalReplicationReport,
   type LogicalReplicationSettings,
-} from '../../core/protocol';
+} from '../../core/model/protocol';
 import { readInheritedSubscriptions } from '../restore/inherited-subscriptions';
 import { type LocalState } from '../local-state';
 import { normalizePasswordSecret } from './declared-objects-reconciler';

@@ -9,8 +9,8 @@
  */
 import { locateLsn, type Lsn } from '../../core/postgres/lsn';
 import { along } from '../../core/postgres/position';
-import { type StandbyReport } from '../../core/protocol';
-import { type ForkPoint } from '../../core/replication/timelines';
+import { type StandbyReport } from '../../core/model/protocol';
+import { type ForkPoint } from '../../core/postgres/timelines';
 
 export interface TimelineQueries {
   /** Returns the LSN at which a timeline begins, or null if it has no history file. */

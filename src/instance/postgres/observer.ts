@@ -14,17 +14,17 @@ import {
 import { queryReplayTimeline } from '../../adapters/postgres/standby-timeline';
 import { readTimelineStart } from '../../adapters/postgres/wal-pages';
 import { type Log } from '../../adapters/log';
-import { errorMessage } from '../../core/errors';
+import { errorMessage } from '../../core/base/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import { along } from '../../core/postgres/position';
-import { type PrimaryReport, type StandbyReport } from '../../core/protocol';
+import { type PrimaryReport, type StandbyReport } from '../../core/model/protocol';
 import {
   isAnyOverdue,
   NO_PACES,
   OVERDUE_POLL_MS,
   reportSlowStandbys,
   trackPaces,
-} from '../../core/replication/slow-standbys';
+} from '../../core/availability/replication/slow-standbys';
 import { MissedSwitchDetector } from './missed-switch';
 import { ReceivedPositionTracker } from './received-position';
 import { ReplayTimelineTracker } from './replay-timeline';

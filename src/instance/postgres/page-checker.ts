@@ -14,14 +14,14 @@ import {
   withLocalConnection,
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
-import { errorMessage } from '../../core/errors';
+import { errorMessage } from '../../core/base/errors';
 import { PAGE_BYTES } from '../../core/postgres/page-checksum';
-import { type ActivityFinding, type PostgresReport } from '../../core/protocol';
+import { type ActivityFinding, type PostgresReport } from '../../core/model/protocol';
 import { workerInterval } from '../workers/interval';
 import { type Worker, type WorkerRunContext } from '../workers/worker';
 import { type IncidentLog } from './incident-log';
 import { RoleSchedule } from './role-schedule';
-import { describeDamagedPages, type PageAddress } from '../../core/activity/corruption';
+import { describeDamagedPages, type PageAddress } from '../../core/databases/activity/corruption';
 
 export const PAGE_CHECK_FILE = 'pgswarm-page-check.json';
 

@@ -9,8 +9,8 @@ import {
   verifyUpstreamAndCreateSlot,
   listUpstreamTablespaces,
 } from '../../adapters/postgres/upstream-check';
-import { OperatingError } from '../../core/errors';
-import { renderSettings } from '../../core/postgres/settings';
+import { OperatingError } from '../../core/base/errors';
+import { renderSettings } from '../../core/databases/settings';
 import {
   loadPrimaryParameterLimits,
   renderAssignedHba,

@@ -5,7 +5,7 @@
  */
 import { type Lsn } from '../../core/postgres/lsn';
 import { along } from '../../core/postgres/position';
-import { type StandbyReport } from '../../core/protocol';
+import { type StandbyReport } from '../../core/model/protocol';
 
 type Sample = Pick<StandbyReport, 'receivedLsn' | 'replayedLsn' | 'receiver'>;
 

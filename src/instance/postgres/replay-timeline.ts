@@ -4,7 +4,7 @@
  */
 import { type Log } from '../../adapters/log';
 import { type RunningServerReport } from '../../adapters/postgres/observe';
-import { errorMessage } from '../../core/errors';
+import { errorMessage } from '../../core/base/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 
 export class ReplayTimelineTracker {

@@ -6,10 +6,14 @@ import {
 } from '../../adapters/postgres/local-connection';
 import { readScheduling } from '../../adapters/postgres/probe';
 import { findWalReceivers, signalProcess } from '../../adapters/postgres/processes';
-import { isProcessHung, PROBES_UNTIL_HUNG, type UnansweredProbe } from '../../core/activity/hang';
+import {
+  isProcessHung,
+  PROBES_UNTIL_HUNG,
+  type UnansweredProbe,
+} from '../../core/databases/activity/hang';
 import { CLONE_APPLICATION_NAME } from '../../adapters/postgres/sql';
-import { REPLICATION_ROLE } from '../../core/names';
-import { type PostgresReport } from '../../core/protocol';
+import { REPLICATION_ROLE } from '../../core/base/names';
+import { type PostgresReport } from '../../core/model/protocol';
 import { type Worker } from '../workers/worker';
 
 /**

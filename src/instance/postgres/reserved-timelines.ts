@@ -3,14 +3,14 @@ import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fallbackIfNotFound, pathExists } from '../../adapters/files/missing';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
-import { parseWalFileName } from '../../core/archive/wal-files';
-import { RESERVED_HISTORY } from '../../core/replication/reserved-timeline';
+import { parseWalFileName } from '../../core/backups/archive/wal-files';
+import { RESERVED_HISTORY } from '../../core/postgres/reserved-timeline';
 import {
   isInTimelineHistory,
   parseTimelineHistory,
   timelineHistoryFileName,
-} from '../../core/replication/timelines';
-import { type WalPosition } from '../../core/replication/types';
+} from '../../core/postgres/timelines';
+import { type WalPosition } from '../../core/postgres/replication-types';
 
 /** PostgreSQL prefers an archived history file to these placeholders. */
 export async function reserveTimelines(

@@ -1,5 +1,5 @@
 /** Restarts immediately after one crash, and with exponential backoff in a crash loop. */
-import { backoffMs } from '../../core/backoff';
+import { backoffMs } from '../../core/base/backoff';
 
 /** A crash after this much uptime is not part of a crash loop. */
 const STEADY_MS = 10_000;

@@ -1,5 +1,5 @@
 /** Schedules periodic queries, which also run soon after each start or promotion. */
-import { type PostgresReport } from '../../core/protocol';
+import { type PostgresReport } from '../../core/model/protocol';
 
 export class RoleSchedule {
   readonly #postgres: { readonly report: PostgresReport };

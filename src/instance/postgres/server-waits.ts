@@ -8,7 +8,7 @@ import {
   CURRENT_SETTING_SQL,
   TERMINATE_REPLAY_BLOCKER_SQL,
 } from '../../adapters/postgres/sql';
-import { OperatingError } from '../../core/errors';
+import { OperatingError } from '../../core/base/errors';
 
 const POLL_MS = 2;
 /**

@@ -8,11 +8,11 @@ import {
   fetchUpstreamHistoryFile,
   listUpstreamTablespaces,
 } from '../../adapters/postgres/upstream-check';
-import { DEFAULT_WAL_SEGMENT_BYTES } from '../../core/archive/wal-files';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { renderSynchronousStandbyNames } from '../../core/replication/sync';
-import { type Upstream } from '../../core/replication/types';
-import { hasNoDataDirectory } from '../../core/restore/lost-volume';
+import { DEFAULT_WAL_SEGMENT_BYTES } from '../../core/backups/archive/wal-files';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { renderSynchronousStandbyNames } from '../../core/availability/replication/sync';
+import { type Upstream } from '../../core/postgres/replication-types';
+import { hasNoDataDirectory } from '../../core/backups/restore/lost-volume';
 import {
   applyAssignedSettings,
   startWithLimitsOfWal,

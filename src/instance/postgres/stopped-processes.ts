@@ -2,9 +2,9 @@
 import { type Log } from '../../adapters/log';
 import { readScheduling } from '../../adapters/postgres/probe';
 import { signalProcess } from '../../adapters/postgres/processes';
-import { findStoppedProcess } from '../../core/activity/hang';
-import { type ActivitySample } from '../../core/activity/sample';
-import { type ActivityFinding } from '../../core/protocol';
+import { findStoppedProcess } from '../../core/databases/activity/hang';
+import { type ActivitySample } from '../../core/databases/activity/sample';
+import { type ActivityFinding } from '../../core/model/protocol';
 
 /** A debugger that only takes a backtrace is done sooner. */
 const RESUME_AFTER_MS = 15_000;

@@ -1,7 +1,7 @@
 /** Stops PostgreSQL, escalating from fast to immediate shutdown to killing every process. */
 import { type Postmaster } from '../../adapters/postgres/postmaster';
 import { type Log } from '../../adapters/log';
-import { OperatingError } from '../../core/errors';
+import { OperatingError } from '../../core/base/errors';
 import {
   awaitWhileProgressing,
   type CheckpointMonitor,

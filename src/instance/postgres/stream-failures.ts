@@ -5,7 +5,7 @@
  */
 
 import { type LogEntry } from '../../adapters/postgres/log-line';
-import { type StandbyReport } from '../../core/protocol';
+import { type StandbyReport } from '../../core/model/protocol';
 
 /** A connected standby counts as streaming only after it has received the upstream's LSN. */
 export function isStreaming({ receiver, upstreamLsn }: StandbyReport): boolean {

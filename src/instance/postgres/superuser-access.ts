@@ -9,8 +9,8 @@ import {
 } from '../../adapters/postgres/local-connection';
 import { buildScramVerifier } from '../../adapters/postgres/scram';
 import { type Log } from '../../adapters/log';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { SUPERUSER_PASSWORD_LIFETIME_MS, SUPERUSER_ROLE } from '../../core/names';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { SUPERUSER_PASSWORD_LIFETIME_MS, SUPERUSER_ROLE } from '../../core/base/names';
 import { type ServerSecrets } from '../cluster-keys';
 
 const TIMEOUT_MS = 5_000;

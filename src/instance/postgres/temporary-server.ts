@@ -7,8 +7,8 @@ import { createCheckpointerProbe } from '../../adapters/postgres/checkpointer';
 import { readControlFields } from '../../adapters/postgres/control-data';
 import { type LogEntry } from '../../adapters/postgres/log-line';
 import { Postmaster } from '../../adapters/postgres/postmaster';
-import { OperatingError } from '../../core/errors';
-import { type Reason } from '../../core/reasons';
+import { OperatingError } from '../../core/base/errors';
+import { type Reason } from '../../core/base/reasons';
 import { awaitWhileProgressing } from './checkpoint-progress';
 
 export interface TemporaryServerOptions {

@@ -1,13 +1,13 @@
 /** Attaches a standby to its upstream and detaches it. */
 import { rm } from 'node:fs/promises';
 import { writeFileDurably } from '../../adapters/postgres/durable-files';
-import { isSlotSyncEnabled } from '../../core/postgres/logical-slots';
+import { isSlotSyncEnabled } from '../../core/databases/logical-slots';
 import {
   streamingPassfilePath,
   userParameters,
   type ServerEnvironment,
-} from '../../core/postgres/settings';
-import { type Upstream } from '../../core/replication/types';
+} from '../../core/databases/settings';
+import { type Upstream } from '../../core/postgres/replication-types';
 import { writeUpstreamConfig } from './data-directory';
 import { formatPgpassEntry } from '../cluster-keys';
 import { type ActionDependencies } from '../action-context';

@@ -4,8 +4,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { WAL_SUMMARIZER_STATE_SQL } from '../../adapters/postgres/sql';
 import { type Log } from '../../adapters/log';
-import { errorMessage } from '../../core/errors';
-import { renderWalSummaryConfig, WAL_SUMMARY_CONFIG_FILE } from '../../core/postgres/settings';
+import { errorMessage } from '../../core/base/errors';
+import { renderWalSummaryConfig, WAL_SUMMARY_CONFIG_FILE } from '../../core/databases/settings';
 import {
   isSummarizerStuck,
   isSummarizerCaughtUp,

@@ -5,10 +5,10 @@
 import { statfs } from 'node:fs/promises';
 import { readStandbyControlData } from '../../adapters/postgres/standby-timeline';
 import { type Log } from '../../adapters/log';
-import { errorMessage } from '../../core/errors';
+import { errorMessage } from '../../core/base/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import { along } from '../../core/postgres/position';
-import { type StandbyReport } from '../../core/protocol';
+import { type StandbyReport } from '../../core/model/protocol';
 
 const POLL_INTERVAL_MS = 1000;
 

@@ -6,7 +6,7 @@
 import { summarizeDivergedWal } from '../../adapters/postgres/diverged-wal';
 import { listForksWithoutSuccessor, truncateTimelineWal } from '../../adapters/postgres/wal-pages';
 import { hasReached, positionAt } from '../../core/postgres/position';
-import { findForkPoint, type TimelineHistory } from '../../core/replication/timelines';
+import { findForkPoint, type TimelineHistory } from '../../core/postgres/timelines';
 import { type ActionDependencies } from '../action-context';
 import { hasBackupLabel } from '../postgres/data-directory';
 import { dataDirectory } from '../volume/volume';

@@ -13,17 +13,17 @@ import {
   parseTimelineHistory,
   type ForkPoint,
   type TimelineHistory,
-} from '../../core/replication/timelines';
+} from '../../core/postgres/timelines';
 import {
   upstreamHasSegment,
   inspectUpstream,
   type UpstreamTimelineInfo,
 } from '../../adapters/postgres/upstream-check';
-import { errorMessage, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/base/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import { hasReached, positionAt } from '../../core/postgres/position';
-import { type ControlData } from '../../core/protocol';
-import { type Upstream } from '../../core/replication/types';
+import { type ControlData } from '../../core/model/protocol';
+import { type Upstream } from '../../core/postgres/replication-types';
 import { readManualPromotion, type ManualPromotion } from '../manual-runs/manual-timeline';
 import { isWalEmptied } from '../archive/remaining-wal';
 import { type InstanceAction } from '../next-action/action';

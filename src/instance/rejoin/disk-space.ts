@@ -3,8 +3,8 @@ import { readdir, stat, statfs } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { isTablespaceVersionDirectory } from '../../adapters/postgres/tablespaces';
-import { OperatingError } from '../../core/errors';
-import { type Reason } from '../../core/reasons';
+import { OperatingError } from '../../core/base/errors';
+import { type Reason } from '../../core/base/reasons';
 
 export interface DataVolumeSpaceRequirement {
   /** Stable error code, e.g. `NoRoomToRewind`. */

@@ -22,19 +22,19 @@ import {
   syncDirectory,
   writeFileDurably,
 } from '../../adapters/postgres/durable-files';
-import { listSegmentFiles, type SegmentFileUsage } from '../../core/archive/wal-files';
+import { listSegmentFiles, type SegmentFileUsage } from '../../core/backups/archive/wal-files';
 import {
   timelineRangesAfterFork,
   timelineHistoryFileName,
   type ForkPoint,
-} from '../../core/replication/timelines';
+} from '../../core/postgres/timelines';
 import {
   unsupportedFormatReason,
   stripFormatVersion,
   withFormatVersion,
-} from '../../core/format-version';
+} from '../../core/base/format-version';
 import { along, latestPosition, positionAt } from '../../core/postgres/position';
-import { type SyncOverride, type WalDivergence } from '../../core/protocol';
+import { type SyncOverride, type WalDivergence } from '../../core/model/protocol';
 import { divergedWalDirectory } from '../volume/volume';
 import { type LocalWalState } from './compare';
 import { requireDataVolumeSpace } from './disk-space';

@@ -1,7 +1,7 @@
 /** Checks and cleans up a stopped server's WAL before PostgreSQL replays it. */
 import { clearStaleWalPages } from '../../adapters/postgres/wal-pages';
 import { createTimeoutSignal } from '../../adapters/timeout';
-import { errorMessage, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/base/errors';
 import { hasBackupLabel, readUpstreamConfig } from '../postgres/data-directory';
 import { type ActionDependencies } from '../action-context';
 import { dataDirectory } from '../volume/volume';
@@ -17,8 +17,8 @@ import {
   findForkPoint,
   isInTimelineHistory,
   type TimelineHistory,
-} from '../../core/replication/timelines';
-import { type Upstream } from '../../core/replication/types';
+} from '../../core/postgres/timelines';
+import { type Upstream } from '../../core/postgres/replication-types';
 import { discardAbandonedWal, discardWalLeftByRewind } from './abandoned-wal';
 import { getRejoinState } from './rejoin-method';
 

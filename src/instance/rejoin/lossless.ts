@@ -2,7 +2,7 @@
  * Records that a former primary lost no commits, so that the operator can report zero data loss
  * instead of an unknown amount.
  */
-import { type PostgresReport } from '../../core/protocol';
+import { type PostgresReport } from '../../core/model/protocol';
 import { type ActionDependencies } from '../action-context';
 import { markTermLossless, readVolumeMarkers, type VolumeMarkers } from '../volume/volume';
 

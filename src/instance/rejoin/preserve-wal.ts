@@ -2,7 +2,7 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { positionAt } from '../../core/postgres/position';
-import { type ForkPoint, type TimelineHistory } from '../../core/replication/timelines';
+import { type ForkPoint, type TimelineHistory } from '../../core/postgres/timelines';
 import { type ActionDependencies } from '../action-context';
 import { readManualPromotion } from '../manual-runs/manual-timeline';
 import { refillEmptiedWal } from '../archive/remaining-wal';

@@ -3,8 +3,8 @@
  * new copy is streaming.
  */
 import { queryUpstreamSize } from '../../adapters/postgres/upstream-check';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { type Upstream } from '../../core/replication/types';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { type Upstream } from '../../core/postgres/replication-types';
 import { hasStandbySignal } from '../postgres/data-directory';
 import { type InstanceAction } from '../next-action/action';
 import { type ActionDependencies } from '../action-context';

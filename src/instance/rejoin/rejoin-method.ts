@@ -5,8 +5,8 @@
  * old data directory is deleted only after the recloned standby is streaming.
  */
 import { type Lsn } from '../../core/postgres/lsn';
-import { type ForkPoint } from '../../core/replication/timelines';
-import { type Upstream } from '../../core/replication/types';
+import { type ForkPoint } from '../../core/postgres/timelines';
+import { type Upstream } from '../../core/postgres/replication-types';
 
 /** The result of comparing a data directory with its upstream. */
 export type UpstreamComparison =

@@ -14,9 +14,9 @@ import {
   requestUpstreamCheckpoint,
   listUpstreamTablespaces,
 } from '../../adapters/postgres/upstream-check';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { type Reason } from '../../core/reasons';
-import { type Upstream } from '../../core/replication/types';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { type Reason } from '../../core/base/reasons';
+import { type Upstream } from '../../core/postgres/replication-types';
 import { requireWalForRewind } from '../postgres/crashed-wal';
 import {
   MANAGED_CONFIG_FILES,

@@ -14,12 +14,12 @@ import {
   readUpstreamWal,
   type UpstreamTimelineInfo,
 } from '../../adapters/postgres/upstream-check';
-import { formatSegmentName } from '../../core/archive/wal-files';
+import { formatSegmentName } from '../../core/backups/archive/wal-files';
 import { formatLsn, type Lsn } from '../../core/postgres/lsn';
 import { along, hasReached, type Position, positionAt } from '../../core/postgres/position';
-import { findForkPoint, type TimelineHistory } from '../../core/replication/timelines';
+import { findForkPoint, type TimelineHistory } from '../../core/postgres/timelines';
 import { findWalDivergence, type UpstreamWalBytes } from '../../core/postgres/wal-page';
-import { type Upstream } from '../../core/replication/types';
+import { type Upstream } from '../../core/postgres/replication-types';
 
 export interface UpstreamContext {
   readonly upstream: Upstream;

@@ -3,11 +3,11 @@
  * asynchronously.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type WalEndPosition } from '../../core/archive/archive-lag';
-import { OperatingError } from '../../core/errors';
-import { type TimelineHistoryFiles } from '../../core/replication/timelines';
-import { verifyDrillEndLsn } from '../../core/restore/drill-position';
-import { type Reason } from '../../core/reasons';
+import { type WalEndPosition } from '../../core/backups/archive/archive-lag';
+import { OperatingError } from '../../core/base/errors';
+import { type TimelineHistoryFiles } from '../../core/postgres/timelines';
+import { verifyDrillEndLsn } from '../../core/backups/restore/drill-position';
+import { type Reason } from '../../core/base/reasons';
 
 const GRACE_MS = 60_000;
 const FIRST_DELAY_MS = 250;

@@ -5,7 +5,7 @@ import {
 } from '../../adapters/postgres/local-connection';
 import { runPostgresClient, type ClientProgramOptions } from '../../adapters/postgres/clients';
 import { runProgram } from '../../adapters/postgres/programs';
-import { errorMessage } from '../../core/errors';
+import { errorMessage } from '../../core/base/errors';
 import { quotePgIdentifier } from '../../adapters/postgres/sql';
 import {
   LIST_DATABASES_SQL,

@@ -1,20 +1,20 @@
 /** Finds the commits next to a WAL position, which tell when a timeline was in use. */
-import { type RestorableArchive } from '../../core/archive/choose-backup';
+import { type RestorableArchive } from '../../core/backups/archive/choose-backup';
 import {
   segmentEndLsn,
   segmentNumberAtLsn,
   segmentNumberBeforeLsn,
-} from '../../core/archive/wal-files';
+} from '../../core/backups/archive/wal-files';
 import { type Lsn } from '../../core/postgres/lsn';
 import { hasReached, positionAt } from '../../core/postgres/position';
-import { type TimelineHistory, findTimelineHistory } from '../../core/replication/timelines';
-import { type WalPosition } from '../../core/replication/types';
+import { type TimelineHistory, findTimelineHistory } from '../../core/postgres/timelines';
+import { type WalPosition } from '../../core/postgres/replication-types';
 import {
   type ReplayRange,
   bytesInReplayRange,
   listTimelineWal,
-} from '../../core/restore/replay-range';
-import { type WalEvent } from '../../core/restore/wal-events';
+} from '../../core/backups/restore/replay-range';
+import { type WalEvent } from '../../core/backups/restore/wal-events';
 import { compareTimes } from './stop-search';
 import { type WalReader } from './wal-records';
 

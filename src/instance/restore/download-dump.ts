@@ -4,10 +4,10 @@ import { mkdtemp, rename } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { syncDirectory, syncTree } from '../../adapters/postgres/durable-files';
-import { parseBackupWarnings } from '../../core/backup/warnings';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { type Reason } from '../../core/reasons';
-import { unpackBackupStream } from '../remote/packed-backup';
+import { parseBackupWarnings } from '../../core/backups/warnings';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { type Reason } from '../../core/base/reasons';
+import { unpackBackupStream } from '../off-site/packed-backup';
 import { OffSiteStoreReader, type StoreLocation } from './store-reader';
 
 /**

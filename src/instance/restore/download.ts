@@ -13,10 +13,10 @@ import {
   syncDirectory,
   syncFile,
 } from '../../adapters/postgres/durable-files';
-import { type DownloadPlan } from '../../core/remote/choose';
-import { UPLOAD_PART_SIZE_BYTES, type UploadPart } from '../../core/remote/parts';
+import { type DownloadPlan } from '../../core/backups/off-site/choose';
+import { UPLOAD_PART_SIZE_BYTES, type UploadPart } from '../../core/backups/off-site/parts';
 import { requireDiskSpace, usableBytes } from '../backup/disk-space';
-import { unpackBackupStream } from '../remote/packed-backup';
+import { unpackBackupStream } from '../off-site/packed-backup';
 import { forEachConcurrently } from '../../adapters/concurrently';
 import { listUploadParts, writeAtomically, type OffSiteStoreReader } from './store-reader';
 import { extractBackupStream, readPartsAhead } from './stream-backup';

@@ -1,12 +1,15 @@
 /** Reads from the WAL where a recovery must end. `evaluateRecovery` compares the result with it. */
-import { type BaseBackup } from '../../core/archive/backups';
+import { type BaseBackup } from '../../core/backups/archive/backups';
 import { advanceLsn, type Lsn } from '../../core/postgres/lsn';
 import { hasReached, latestPosition, positionAt } from '../../core/postgres/position';
-import { listAbandonedTimelines, newestTimelineHistory } from '../../core/replication/timelines';
-import { formatAcceptDataLossHint } from '../../core/restore/later-wal';
-import { type ExpectedReplayEnd, previousRecordEndLsn } from '../../core/restore/replay-range';
-import { type RecoveryStopPoint } from '../../core/restore/stop-point';
-import { type RestoreTarget } from '../../core/restore/types';
+import { listAbandonedTimelines, newestTimelineHistory } from '../../core/postgres/timelines';
+import { formatAcceptDataLossHint } from '../../core/backups/restore/later-wal';
+import {
+  type ExpectedReplayEnd,
+  previousRecordEndLsn,
+} from '../../core/backups/restore/replay-range';
+import { type RecoveryStopPoint } from '../../core/backups/restore/stop-point';
+import { type RestoreTarget } from '../../core/model/types/restore';
 import { type RecoveryWalBounds } from '../archive/recovery-source';
 import { type EndOfRecords, type WalReader } from './wal-records';
 

@@ -1,5 +1,5 @@
 /**
- * File operations for an in-place restore on one data volume. See `core/restore/in-place.ts` for
+ * File operations for an in-place restore on one data volume. See `core/backups/restore/in-place.ts` for
  * the volume's contents in each phase. PostgreSQL must be stopped. Every function can be repeated
  * after an interruption at any point.
  */
@@ -17,18 +17,18 @@ import {
   listLinkedTablespaces,
   moveTablespacesToLocations,
 } from '../../adapters/postgres/tablespaces';
-import { parseWalFileName } from '../../core/archive/wal-files';
-import { OperatingError } from '../../core/errors';
-import { stripFormatVersion, withFormatVersion } from '../../core/format-version';
+import { parseWalFileName } from '../../core/backups/archive/wal-files';
+import { OperatingError } from '../../core/base/errors';
+import { stripFormatVersion, withFormatVersion } from '../../core/base/format-version';
 import {
   nextRestoreStep,
   RESTORE_FILE_NAMES,
   type RestoreJournal,
   type RestorePhase,
   type RestoreStep,
-} from '../../core/restore/in-place';
-import { extractHotStandbyLimits } from '../../core/restore/in-place-settings';
-import { RESTORE_CONFIG_FILE } from '../../core/postgres/settings';
+} from '../../core/backups/restore/in-place';
+import { extractHotStandbyLimits } from '../../core/backups/restore/in-place-settings';
+import { RESTORE_CONFIG_FILE } from '../../core/databases/settings';
 
 const RECOVERY_SIGNAL = 'recovery.signal';
 /** Guards against an endless loop. The longest valid sequence has eight steps. */

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { type LocalConnection } from '../../adapters/postgres/local-connection';
 import { queryRows } from '../../adapters/postgres/statement-runner';
-import { type InheritedSubscription } from '../../core/restore/inherited-subscriptions';
+import { type InheritedSubscription } from '../../core/backups/restore/inherited-subscriptions';
 
 const INHERITED_SUBSCRIPTIONS_FILE = 'pgswarm-subscriptions.json';
 

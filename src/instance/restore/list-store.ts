@@ -3,14 +3,14 @@
  * anything.
  */
 import { rm } from 'node:fs/promises';
-import { hasErrorCode } from '../../core/errors';
-import { planDownload } from '../../core/remote/choose';
+import { hasErrorCode } from '../../core/base/errors';
+import { planDownload } from '../../core/backups/off-site/choose';
 import {
   RESTORE_TO_LATEST_REQUEST,
   buildStoreListing,
   type StoreListing,
-} from '../../core/remote/listing';
-import { isRemoteFileAvailable } from '../../core/remote/stored-database';
+} from '../../core/backups/off-site/listing';
+import { isRemoteFileAvailable } from '../../core/backups/off-site/stored-database';
 import { forEachConcurrently } from '../../adapters/concurrently';
 import {
   listUploadParts,

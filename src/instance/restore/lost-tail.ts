@@ -2,19 +2,19 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pathExists } from '../../adapters/files/missing';
-import { type WalEndPosition } from '../../core/archive/archive-lag';
-import { OperatingError } from '../../core/errors';
+import { type WalEndPosition } from '../../core/backups/archive/archive-lag';
+import { OperatingError } from '../../core/base/errors';
 import {
   type Position,
   latestPosition,
   positionAt,
   hasReached,
 } from '../../core/postgres/position';
-import { newestTimelineHistory } from '../../core/replication/timelines';
-import { RESTORE_FILE_NAMES } from '../../core/restore/in-place';
-import { formatAcceptDataLossHint } from '../../core/restore/later-wal';
-import { listTimelineWal, type ReplayRange } from '../../core/restore/replay-range';
-import { describeRecoveryTarget } from '../../core/restore/target';
+import { newestTimelineHistory } from '../../core/postgres/timelines';
+import { RESTORE_FILE_NAMES } from '../../core/backups/restore/in-place';
+import { formatAcceptDataLossHint } from '../../core/backups/restore/later-wal';
+import { listTimelineWal, type ReplayRange } from '../../core/backups/restore/replay-range';
+import { describeRecoveryTarget } from '../../core/backups/restore/target';
 import { type Archive } from '../archive/archive';
 import { reachesPosition } from '../archive/remaining-wal';
 import { type BackupManager } from '../backup/backups';

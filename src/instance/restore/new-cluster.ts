@@ -9,24 +9,24 @@ import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { readControlFields } from '../../adapters/postgres/control-data';
 import { type NewDataDirectoryOptions } from '../../adapters/postgres/new-data-directory';
 import { runProgram } from '../../adapters/postgres/programs';
-import { openOffSiteRepository } from '../../adapters/remote/off-site-repository';
+import { openOffSiteRepository } from '../../adapters/stores/off-site-repository';
 import { type Log } from '../../adapters/log';
-import { DEFAULT_WAL_SEGMENT_BYTES } from '../../core/archive/wal-files';
-import { describeRestoreSource } from '../../core/restore/bootstrap';
-import { selectScratchParameters } from '../../core/restore/scratch-settings';
-import { type BootstrapRestoreConfig } from '../../core/restore/types';
-import { type RecoveryResult } from '../../core/restore/recovery';
+import { DEFAULT_WAL_SEGMENT_BYTES } from '../../core/backups/archive/wal-files';
+import { describeRestoreSource } from '../../core/backups/restore/bootstrap';
+import { selectScratchParameters } from '../../core/backups/restore/scratch-settings';
+import { type BootstrapRestoreConfig } from '../../core/model/types/restore';
+import { type RecoveryResult } from '../../core/backups/restore/recovery';
 import {
   RECOVERY_CONFIG_FILE,
   RESTORE_CONFIG_FILE,
   WAL_SUMMARY_CONFIG_FILE,
   SYNC_REPLICATION_CONFIG_FILE,
   UPSTREAM_CONFIG_FILE,
-} from '../../core/postgres/settings';
+} from '../../core/databases/settings';
 import { BACKUP_MANIFEST_FILE } from '../backup/catalogue';
 import { unpackBackupChain } from '../backup/unpack';
 import { type ActionContext } from '../action-context';
-import { downloadOffSiteArchive, addCorruptionDetails } from '../remote/fetch-archive';
+import { downloadOffSiteArchive, addCorruptionDetails } from '../off-site/fetch-archive';
 import { spoolDirectoryPath } from '../volume/volume';
 import { removeDownload } from './download';
 import { disableInheritedSubscriptions } from './inherited-subscriptions';
@@ -37,7 +37,7 @@ import { ScratchServer, type RecoveryRequest, type RecoveryProgress } from './sc
 import { completeTimelineHistory } from './timeline-history';
 import { withWalReader } from './wal-records';
 import { IMPORT_MANIFEST_FILE } from '../import/manifest';
-import { errorMessage, hasErrorCode } from '../../core/errors';
+import { errorMessage, hasErrorCode } from '../../core/base/errors';
 import { randomUUID } from 'node:crypto';
 
 interface NewClusterOptions extends NewDataDirectoryOptions {

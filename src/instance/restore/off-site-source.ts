@@ -4,16 +4,16 @@
  */
 import { join } from 'node:path';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
-import { type OffSiteRepositoryOptions } from '../../adapters/remote/off-site-repository';
+import { type OffSiteRepositoryOptions } from '../../adapters/stores/off-site-repository';
 import { type Log } from '../../adapters/log';
-import { type WalEndPosition } from '../../core/archive/archive-lag';
-import { OperatingError } from '../../core/errors';
-import { type UploadPart } from '../../core/remote/parts';
-import { type RemoteArchiveSpec } from '../../core/remote/types';
-import { type ScratchRestoreInstruction } from '../../core/restore/types';
+import { type WalEndPosition } from '../../core/backups/archive/archive-lag';
+import { OperatingError } from '../../core/base/errors';
+import { type UploadPart } from '../../core/backups/off-site/parts';
+import { type RemoteArchiveSpec } from '../../core/model/types/off-site';
+import { type ScratchRestoreInstruction } from '../../core/model/types/restore';
 import { type Archive } from '../archive/archive';
-import { addCorruptionDetails } from '../remote/fetch-archive';
-import { downloadInThread } from '../remote/fetch-in-thread';
+import { addCorruptionDetails } from '../off-site/fetch-archive';
+import { downloadInThread } from '../off-site/fetch-in-thread';
 import { assertCaughtUpWithPrimary, retryUntilCaughtUp } from './catch-up';
 import { createRestoreSourceError, SourceArchive } from './source-archive';
 import { randomUUID } from 'node:crypto';

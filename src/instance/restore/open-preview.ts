@@ -1,6 +1,6 @@
 /** A preview that accepts connections, and the dumps that are reading it. */
 import { type Readable } from 'node:stream';
-import { type StreamedDumpRequest } from '../../core/backup/streamed-dump';
+import { type StreamedDumpRequest } from '../../core/backups/streamed-dump';
 import { streamDump, type DumpSource } from '../backup/streamed-dump';
 
 /** Long enough for the CLI to notice the preview despite a change of the operator leader. */

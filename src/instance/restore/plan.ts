@@ -2,31 +2,34 @@
  * Plans how to reach a recovery target, or explains why it is unreachable, before anything is
  * changed.
  */
-import { selectBaseBackups, selectVerifiedBackups } from '../../core/archive/backups';
+import { selectBaseBackups, selectVerifiedBackups } from '../../core/backups/archive/backups';
 import {
   chooseBackup,
   describeUnreachableRecoveryTarget,
   type RestorableArchive,
   type RestoreRequest,
   findAbandonedTimelineAt,
-} from '../../core/archive/choose-backup';
-import { filterSegmentsFrom } from '../../core/archive/inventory';
-import { type SegmentInventory } from '../../core/archive/types';
-import { segmentNumberAtLsn } from '../../core/archive/wal-files';
-import { OperatingError, errorMessage } from '../../core/errors';
-import { describeOtherSystemAt } from '../../core/major-upgrade/history';
-import { type WalPosition } from '../../core/replication/types';
+} from '../../core/backups/archive/choose-backup';
+import { filterSegmentsFrom } from '../../core/backups/archive/inventory';
+import { type SegmentInventory } from '../../core/model/types/archive';
+import { segmentNumberAtLsn } from '../../core/backups/archive/wal-files';
+import { OperatingError, errorMessage } from '../../core/base/errors';
+import { describeOtherSystemAt } from '../../core/backups/earlier-systems/history';
+import { type WalPosition } from '../../core/postgres/replication-types';
 import {
   walPositionsFromBackups,
   incompleteRestoreReason,
   type SelectedBackup,
   type ArchiveWithKnownPositions,
-} from '../../core/restore/later-wal';
-import { describeCorruptWal } from '../../core/restore/lost-wal';
-import { computeWalReplayRange, type ExpectedReplayEnd } from '../../core/restore/replay-range';
-import { describeRecoveryTarget } from '../../core/restore/target';
-import { type RestoreTarget } from '../../core/restore/types';
-import { type Reason } from '../../core/reasons';
+} from '../../core/backups/restore/later-wal';
+import { describeCorruptWal } from '../../core/backups/restore/lost-wal';
+import {
+  computeWalReplayRange,
+  type ExpectedReplayEnd,
+} from '../../core/backups/restore/replay-range';
+import { describeRecoveryTarget } from '../../core/backups/restore/target';
+import { type RestoreTarget } from '../../core/model/types/restore';
+import { type Reason } from '../../core/base/reasons';
 import { type AvailableWal } from '../archive/archive';
 import { type RecoveryWalBounds } from '../archive/recovery-source';
 import { type BackupCatalogue } from '../backup/catalogue';

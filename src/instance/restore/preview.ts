@@ -2,7 +2,7 @@
  * Runs a preview: a temporary server that is restored from a backup to a recovery target and kept
  * running for users to query.
  */
-import { type ScratchRestoreOutcome } from '../../core/restore/types';
+import { type ScratchRestoreOutcome } from '../../core/model/types/restore';
 import { type ScratchCopyInputs } from './scratch-copy';
 import { ScratchServer, type RecoveryRequest, type ScratchServerAccess } from './scratch-server';
 import { OpenPreview } from './open-preview';

@@ -1,16 +1,16 @@
 /** Translates the user's recovery target into the one that is passed to PostgreSQL. */
-import { type BackupSelection, type RestoreRequest } from '../../core/archive/choose-backup';
-import { type BaseBackup } from '../../core/archive/backups';
-import { describeSegmentRange } from '../../core/archive/inventory';
-import { segmentNumberBeforeLsn, segmentNumberAtLsn } from '../../core/archive/wal-files';
 import {
-  type TimelineHistoryFiles,
-  listAbandonedTimelines,
-} from '../../core/replication/timelines';
-import { type ReplayRange } from '../../core/restore/replay-range';
-import { describeRecoveryTarget } from '../../core/restore/target';
-import { type RestoreTarget } from '../../core/restore/types';
-import { type RecoveryStopPoint } from '../../core/restore/stop-point';
+  type BackupSelection,
+  type RestoreRequest,
+} from '../../core/backups/archive/choose-backup';
+import { type BaseBackup } from '../../core/backups/archive/backups';
+import { describeSegmentRange } from '../../core/backups/archive/inventory';
+import { segmentNumberBeforeLsn, segmentNumberAtLsn } from '../../core/backups/archive/wal-files';
+import { type TimelineHistoryFiles, listAbandonedTimelines } from '../../core/postgres/timelines';
+import { type ReplayRange } from '../../core/backups/restore/replay-range';
+import { describeRecoveryTarget } from '../../core/backups/restore/target';
+import { type RestoreTarget } from '../../core/model/types/restore';
+import { type RecoveryStopPoint } from '../../core/backups/restore/stop-point';
 import {
   findUncommittedDestructiveOperation,
   findRecoveryStopPoint,

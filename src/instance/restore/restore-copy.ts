@@ -19,18 +19,18 @@ import {
   formatWalFileName,
   segmentFile,
   segmentNumberBeforeLsn,
-} from '../../core/archive/wal-files';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { type RestoreJournal } from '../../core/restore/in-place';
-import { renderRestoreConfig } from '../../core/restore/in-place-settings';
-import { TARGET_NOT_REACHED } from '../../core/restore/recovery';
-import { withLatestRecoveryTarget } from '../../core/restore/target';
-import { type RestoreTarget } from '../../core/restore/types';
+} from '../../core/backups/archive/wal-files';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { type RestoreJournal } from '../../core/backups/restore/in-place';
+import { renderRestoreConfig } from '../../core/backups/restore/in-place-settings';
+import { TARGET_NOT_REACHED } from '../../core/backups/restore/recovery';
+import { withLatestRecoveryTarget } from '../../core/backups/restore/target';
+import { type RestoreTarget } from '../../core/model/types/restore';
 import {
   RESTORE_CONFIG_FILE,
   UPSTREAM_CONFIG_FILE,
   type ServerEnvironment,
-} from '../../core/postgres/settings';
+} from '../../core/databases/settings';
 import { type Archive } from '../archive/archive';
 import { buildRecoveryCommand } from '../archive/recovery-source';
 import { getAssignedSettings } from '../postgres/configuration';

@@ -3,15 +3,15 @@
  * that the backup is usable and measures the recovery time.
  */
 import { explainPostgresFailure } from '../../adapters/postgres/failures';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { type RecoveryResult } from '../../core/restore/recovery';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { type RecoveryResult } from '../../core/backups/restore/recovery';
 import {
   type RecoveredPosition,
   type RecoveryProblem,
   type RestoreDurations,
-} from '../../core/restore/types';
-import { ZERO_RESTORE_DURATIONS } from '../../core/restore/scratch-restore';
-import { describeRecoveryTarget } from '../../core/restore/target';
+} from '../../core/model/types/restore';
+import { ZERO_RESTORE_DURATIONS } from '../../core/backups/restore/scratch-restore';
+import { describeRecoveryTarget } from '../../core/backups/restore/target';
 import { measureDirectorySize } from '../rejoin/disk-space';
 import {
   runValidationQuery,
@@ -20,7 +20,7 @@ import {
   type ValidationQueryCheck,
 } from './checks';
 import { ScratchServer, type RecoveryRequest, type ScratchServerOptions } from './scratch-server';
-import { type UpgradeRehearsal } from '../../core/major-upgrade/types';
+import { type UpgradeRehearsal } from '../../core/model/types/major-upgrade';
 
 export interface DrillRequest extends RecoveryRequest {
   /** The ID of the backup to restore. */

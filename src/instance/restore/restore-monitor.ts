@@ -7,27 +7,27 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type LocalConnection } from '../../adapters/postgres/local-connection';
 import { rejectExternalTablespaces } from '../../adapters/postgres/tablespaces';
-import { parseWalSegmentName, segmentStartLsn } from '../../core/archive/wal-files';
-import { describeCorruptBackup } from '../../core/backup/damage';
-import { errorMessage, OperatingError, hasErrorCode } from '../../core/errors';
+import { parseWalSegmentName, segmentStartLsn } from '../../core/backups/archive/wal-files';
+import { describeCorruptBackup } from '../../core/backups/damage';
+import { errorMessage, OperatingError, hasErrorCode } from '../../core/base/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import { type Position } from '../../core/postgres/position';
-import { type PostgresReport, type Report, type Assignment } from '../../core/protocol';
+import { type PostgresReport, type Report, type Assignment } from '../../core/model/protocol';
 import {
   parseTimelineHistory,
   timelineHistoryFileName,
   newestTimelineHistory,
-} from '../../core/replication/timelines';
-import { RESTORE_REFUSALS } from '../../core/restore/bootstrap';
-import { RESTORE_FILE_NAMES, type RestoreJournal } from '../../core/restore/in-place';
-import { type RecoveryResult, evaluateRecovery } from '../../core/restore/recovery';
-import { EMPTY_RECOVERY_LOG } from '../../core/restore/recovery-log';
-import { describeRecoveryTarget } from '../../core/restore/target';
+} from '../../core/postgres/timelines';
+import { RESTORE_REFUSALS } from '../../core/backups/restore/bootstrap';
+import { RESTORE_FILE_NAMES, type RestoreJournal } from '../../core/backups/restore/in-place';
+import { type RecoveryResult, evaluateRecovery } from '../../core/backups/restore/recovery';
+import { EMPTY_RECOVERY_LOG } from '../../core/backups/restore/recovery-log';
+import { describeRecoveryTarget } from '../../core/backups/restore/target';
 import {
   type InPlaceRestoreRequest,
   type RestoreFeasibility,
   type RestoreProgress,
-} from '../../core/restore/types';
+} from '../../core/model/types/restore';
 import { type Archive } from '../archive/archive';
 import { type BackupManager } from '../backup/backups';
 import { requireDiskSpace } from '../backup/disk-space';
@@ -52,7 +52,7 @@ import {
 } from './recovery-sql';
 import { type Worker } from '../workers/worker';
 import { type Log } from '../../adapters/log';
-import { type OffSiteRecall, type RecalledFiles } from '../remote/recall';
+import { type OffSiteRecall, type RecalledFiles } from '../off-site/recall';
 import { RestorePreparation, type RestorePreparationOptions } from './restore-preparation';
 
 export interface RestoreMonitorOptions extends RestorePreparationOptions {

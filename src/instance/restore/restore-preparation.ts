@@ -1,7 +1,7 @@
 /** Holds what an in-place restore has prepared while the cluster was still serving clients. */
 import { mkdir, rename } from 'node:fs/promises';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
-import { hasErrorCode } from '../../core/errors';
+import { hasErrorCode } from '../../core/base/errors';
 import { type BackupManager } from '../backup/backups';
 import {
   checkDataVolumeReserve,

@@ -3,24 +3,24 @@
  * priority than the main PostgreSQL server. A drill or preview that is interrupted by a restart
  * starts over.
  */
-import { type WalEndPosition } from '../../core/archive/archive-lag';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { type InstanceSettings, type Report } from '../../core/protocol';
-import { buildCorruptionReport } from '../../core/remote/damage';
-import { type UploadPart } from '../../core/remote/parts';
-import { verifyDrillEndLsn } from '../../core/restore/drill-position';
-import { selectScratchParameters } from '../../core/restore/scratch-settings';
+import { type WalEndPosition } from '../../core/backups/archive/archive-lag';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { type InstanceSettings, type Report } from '../../core/model/protocol';
+import { buildCorruptionReport } from '../../core/backups/off-site/damage';
+import { type UploadPart } from '../../core/backups/off-site/parts';
+import { verifyDrillEndLsn } from '../../core/backups/restore/drill-position';
+import { selectScratchParameters } from '../../core/backups/restore/scratch-settings';
 import {
   type RecoveryProblem,
   type ScratchRestoreInstruction,
   type ScratchRestoreOutcome,
   type ScratchRestoreProgress,
-} from '../../core/restore/types';
+} from '../../core/model/types/restore';
 import {
   DRILL_RECOVERY_TARGET,
   ZERO_RESTORE_DURATIONS,
   formatRestoreOutcome,
-} from '../../core/restore/scratch-restore';
+} from '../../core/backups/restore/scratch-restore';
 import { type Archive } from '../archive/archive';
 import { type BackupManager } from '../backup/backups';
 import { type BackupCatalogue, type BackupPin } from '../backup/catalogue';
@@ -40,7 +40,7 @@ import { withWalReader } from './wal-records';
 import { type InstalledPrograms } from '../major-upgrade/installed-programs';
 import { rehearseUpgrade } from '../major-upgrade/rehearsal';
 import { clearScratchSpace, withScratchSpace, type ScratchVolumes } from './scratch-space';
-import { type OffSiteRecall } from '../remote/recall';
+import { type OffSiteRecall } from '../off-site/recall';
 import { type OpenPreview } from './open-preview';
 
 export interface ScratchRestoreRunnerOptions

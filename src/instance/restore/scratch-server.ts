@@ -20,7 +20,7 @@ import { type LogEntry } from '../../adapters/postgres/log-line';
 import { type Postmaster } from '../../adapters/postgres/postmaster';
 import { runProgram } from '../../adapters/postgres/programs';
 import { type Log } from '../../adapters/log';
-import { errorMessage, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/base/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import { along, bytesBehind, positionAt } from '../../core/postgres/position';
 import {
@@ -29,23 +29,23 @@ import {
   type RecoveryResult,
   type RecoveryObservation,
   TARGET_NOT_REACHED,
-} from '../../core/restore/recovery';
-import { type ExpectedReplayEnd } from '../../core/restore/replay-range';
-import { type RecoveredPosition, type RestoreTarget } from '../../core/restore/types';
+} from '../../core/backups/restore/recovery';
+import { type ExpectedReplayEnd } from '../../core/backups/restore/replay-range';
+import { type RecoveredPosition, type RestoreTarget } from '../../core/model/types/restore';
 import {
   EMPTY_RECOVERY_LOG,
   applyRecoveryLogEntry,
   type RecoveryLog,
-} from '../../core/restore/recovery-log';
-import { withLatestRecoveryTarget } from '../../core/restore/target';
+} from '../../core/backups/restore/recovery-log';
+import { withLatestRecoveryTarget } from '../../core/backups/restore/target';
 import {
   parseRecoveryParameterLimits,
   mergeRecoveryParameterLimits,
   renderScratchServerHba,
   renderScratchServerSettings,
   type RecoveryParameterLimits,
-} from '../../core/restore/scratch-settings';
-import { MAIN_CONFIG_FILE, HBA_FILE } from '../../core/postgres/settings';
+} from '../../core/backups/restore/scratch-settings';
+import { MAIN_CONFIG_FILE, HBA_FILE } from '../../core/databases/settings';
 import { startWatchdog, type Watchdog } from '../lease/watchdog';
 import { RECOVERY_STATUS_SQL, type RecoveryStatusRow } from './recovery-sql';
 import { assertNoExternalPaths, removeScratchDirectory, type ScratchDirectory } from './scratch';

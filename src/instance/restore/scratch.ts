@@ -8,7 +8,7 @@ import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
 import { killLeftoverProcesses } from '../../adapters/postgres/processes';
-import { OperatingError } from '../../core/errors';
+import { OperatingError } from '../../core/base/errors';
 
 const DATA = 'pgdata';
 

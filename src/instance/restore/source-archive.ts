@@ -5,19 +5,22 @@
 import { mkdir, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Log } from '../../adapters/log';
-import { selectBaseBackups } from '../../core/archive/backups';
-import { type SegmentInventory } from '../../core/archive/types';
-import { formatStoredWalFileName } from '../../core/archive/stored-files';
+import { selectBaseBackups } from '../../core/backups/archive/backups';
+import { type SegmentInventory } from '../../core/model/types/archive';
+import { formatStoredWalFileName } from '../../core/backups/archive/stored-files';
 import {
   formatWalFileName,
   DEFAULT_WAL_SEGMENT_BYTES,
   type WalFile,
-} from '../../core/archive/wal-files';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { describeRestoreSource } from '../../core/restore/bootstrap';
-import { type BootstrapRestoreConfig } from '../../core/restore/types';
-import { withBackupTimelines, type ArchiveWithKnownPositions } from '../../core/restore/later-wal';
-import { parseTimelineHistory, type TimelineHistoryFiles } from '../../core/replication/timelines';
+} from '../../core/backups/archive/wal-files';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { describeRestoreSource } from '../../core/backups/restore/bootstrap';
+import { type BootstrapRestoreConfig } from '../../core/model/types/restore';
+import {
+  withBackupTimelines,
+  type ArchiveWithKnownPositions,
+} from '../../core/backups/restore/later-wal';
+import { parseTimelineHistory, type TimelineHistoryFiles } from '../../core/postgres/timelines';
 import { ArchiveStore } from '../archive/archive-store';
 import {
   openRecoverySource,
@@ -32,10 +35,10 @@ import {
   chooseSystemByHistory,
   describeSystemWithoutBackup,
   type ArchivedSystem,
-} from '../../core/major-upgrade/history';
+} from '../../core/backups/earlier-systems/history';
 import { readSystemChanges } from '../major-upgrade/earlier-archives';
-import { type Backup } from '../../core/backup/types';
-import { type Reason } from '../../core/reasons';
+import { type Backup } from '../../core/model/types/backup';
+import { type Reason } from '../../core/base/reasons';
 
 export interface SourceArchiveOptions {
   /** Where the volume is mounted. */

@@ -3,21 +3,21 @@
  * a target that does not exist, comes after the last commit, or falls in the middle of a
  * destructive operation (`DROP DATABASE` or `DROP TABLESPACE`).
  */
-import { segmentNumberAtLsn, segmentStartLsn } from '../../core/archive/wal-files';
+import { segmentNumberAtLsn, segmentStartLsn } from '../../core/backups/archive/wal-files';
 import { type Lsn } from '../../core/postgres/lsn';
 import { hasReached, positionAt, type WalSource } from '../../core/postgres/position';
-import { type ReplayRange } from '../../core/restore/replay-range';
-import { type RestoreTarget } from '../../core/restore/types';
+import { type ReplayRange } from '../../core/backups/restore/replay-range';
+import { type RestoreTarget } from '../../core/model/types/restore';
 import {
   RELEVANT_RESOURCE_MANAGERS,
   type WalResourceManager,
   type WalEvent,
-} from '../../core/restore/wal-events';
+} from '../../core/backups/restore/wal-events';
 import {
   countCommitsBetween,
   checkRecoveryStopPoint,
   type RecoveryStopPoint,
-} from '../../core/restore/stop-point';
+} from '../../core/backups/restore/stop-point';
 import { type WalReader } from './wal-records';
 
 /** The range in which recovery can stop, from the end of a backup to the first gap. */

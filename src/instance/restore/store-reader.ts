@@ -11,34 +11,34 @@ import { dirname, join } from 'node:path';
 import { buffer, text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { gunzip } from 'node:zlib';
-import { type OffSiteRepository } from '../../adapters/remote/off-site-repository';
-import { type RestoreRequest } from '../../core/archive/choose-backup';
-import { DEFAULT_WAL_SEGMENT_BYTES } from '../../core/archive/wal-files';
-import { type Backup } from '../../core/backup/types';
-import { parseBackupMetadata } from '../../core/backup/backup-json';
-import { errorMessage, hasErrorCode, OperatingError } from '../../core/errors';
-import { selectOpenWalSegments } from '../../core/remote/choose';
-import { OPEN_SEGMENT_PREFIX } from '../../core/remote/items';
-import { RemoteFileCollector } from '../../core/remote/item-collector';
+import { type OffSiteRepository } from '../../adapters/stores/off-site-repository';
+import { type RestoreRequest } from '../../core/backups/archive/choose-backup';
+import { DEFAULT_WAL_SEGMENT_BYTES } from '../../core/backups/archive/wal-files';
+import { type Backup } from '../../core/model/types/backup';
+import { parseBackupMetadata } from '../../core/backups/backup-json';
+import { errorMessage, hasErrorCode, OperatingError } from '../../core/base/errors';
+import { selectOpenWalSegments } from '../../core/backups/off-site/choose';
+import { OPEN_SEGMENT_PREFIX } from '../../core/backups/off-site/items';
+import { RemoteFileCollector } from '../../core/backups/off-site/item-collector';
 import {
   formatPartName,
   type RemoteFileMap,
   type RemoteFile,
   type UploadPart,
-} from '../../core/remote/parts';
-import { isUploadReplaced } from '../../core/remote/replacements';
+} from '../../core/backups/off-site/parts';
+import { isUploadReplaced } from '../../core/backups/off-site/replacements';
 import {
   listStoredBackupIds,
   isRemoteFileAvailable,
   iterateRemoteWalFiles,
   type RemoteDatabaseArchive,
   type RemoteWalFile,
-} from '../../core/remote/stored-database';
-import { parseTimelineHistory, type TimelineHistoryFiles } from '../../core/replication/timelines';
+} from '../../core/backups/off-site/stored-database';
+import { parseTimelineHistory, type TimelineHistoryFiles } from '../../core/postgres/timelines';
 import { extractWalFile } from '../archive/extract';
-import { verifyDownloadedWalChecksum } from '../remote/wal-checksum';
+import { verifyDownloadedWalChecksum } from '../off-site/wal-checksum';
 import { forEachConcurrently } from '../../adapters/concurrently';
-import { isUnreadableObjectError } from '../remote/failures';
+import { isUnreadableObjectError } from '../off-site/failures';
 
 export interface StoreLocation {
   readonly remote: OffSiteRepository;

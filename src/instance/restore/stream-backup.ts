@@ -3,13 +3,13 @@ import { symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { RetryWindow } from '../../adapters/retry-window';
-import { parseTarArchivePath } from '../../core/backup/tar-archives';
-import { OperatingError } from '../../core/errors';
-import { type UploadPart } from '../../core/remote/parts';
+import { parseTarArchivePath } from '../../core/backups/tar-archives';
+import { OperatingError } from '../../core/base/errors';
+import { type UploadPart } from '../../core/backups/off-site/parts';
 import { readBackupFileList } from '../backup/catalogue';
 import { createTarExtractor } from '../backup/extract-tar';
 import { EXTRACTED_LINK } from '../backup/unpack';
-import { unpackBackupStream } from '../remote/packed-backup';
+import { unpackBackupStream } from '../off-site/packed-backup';
 import { type OffSiteStoreReader } from './store-reader';
 
 const PARTS_AHEAD = 8;

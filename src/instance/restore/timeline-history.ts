@@ -3,20 +3,20 @@ import { join } from 'node:path';
 import { type Log } from '../../adapters/log';
 import { readControlDataWithEndLsn } from '../../adapters/postgres/control-data';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
-import { errorMessage } from '../../core/errors';
+import { errorMessage } from '../../core/base/errors';
 import { advanceLsn } from '../../core/postgres/lsn';
 import { hasReached, positionAt } from '../../core/postgres/position';
-import { noteAbandonedTimeline } from '../../core/replication/abandoned-timeline';
+import { noteAbandonedTimeline } from '../../core/postgres/abandoned-timeline';
 import {
   type TimelineHistory,
   findForkPoint,
   newestTimelineHistory,
   parseTimelineHistory,
   timelineHistoryFileName,
-} from '../../core/replication/timelines';
-import { type AbandonedTimeline } from '../../core/replication/types';
-import { listTimelineWal } from '../../core/restore/replay-range';
-import { removeUnreachedTimelines } from '../../core/restore/timeline-history';
+} from '../../core/postgres/timelines';
+import { type AbandonedTimeline } from '../../core/postgres/replication-types';
+import { listTimelineWal } from '../../core/backups/restore/replay-range';
+import { removeUnreachedTimelines } from '../../core/backups/restore/timeline-history';
 import { findNextCommit, findPreviousCommit } from './commit-search';
 import { type RestoreSources } from './plan';
 import { type WalReader } from './wal-records';

@@ -6,8 +6,8 @@ import { randomUUID } from 'node:crypto';
 import { mkdir, rm, truncate, writeFile, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runPgWaldump } from '../../adapters/postgres/waldump';
-import { findSegmentEnd } from '../../core/archive/segment-end';
-import { type SegmentRange } from '../../core/archive/types';
+import { findSegmentEnd } from '../../core/backups/archive/segment-end';
+import { type SegmentRange } from '../../core/model/types/archive';
 import {
   formatSegmentName,
   segmentNumberAtLsn,
@@ -15,16 +15,16 @@ import {
   segmentStartLsn,
   type WalFile,
   segmentNumberBeforeLsn,
-} from '../../core/archive/wal-files';
+} from '../../core/backups/archive/wal-files';
 import { advanceLsn, type Lsn } from '../../core/postgres/lsn';
 import { WAL_LONG_PAGE_HEADER } from '../../core/postgres/wal-layout';
-import { type ReplayRange, bytesInReplayRange } from '../../core/restore/replay-range';
+import { type ReplayRange, bytesInReplayRange } from '../../core/backups/restore/replay-range';
 import {
   parseWalRecordLsn,
   parseWalEvent,
   type WalResourceManager,
   type WalEvent,
-} from '../../core/restore/wal-events';
+} from '../../core/backups/restore/wal-events';
 import { eraseLaterWal } from '../archive/recovery-source';
 
 export interface WalRecordReaderOptions {

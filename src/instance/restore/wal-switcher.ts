@@ -6,15 +6,15 @@ import { type Log } from '../../adapters/log';
 import { type LocalConnection } from '../../adapters/postgres/local-connection';
 import { SWITCH_WAL_SQL, type WalSwitchRow } from '../../adapters/postgres/sql';
 import { switchUpstreamWal } from '../../adapters/postgres/upstream-check';
-import { type WalEndPosition } from '../../core/archive/archive-lag';
+import { type WalEndPosition } from '../../core/backups/archive/archive-lag';
 import {
   parseWalSegmentName,
   DEFAULT_WAL_SEGMENT_BYTES,
   segmentEndLsn,
-} from '../../core/archive/wal-files';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { type PostgresReport } from '../../core/protocol';
-import { type Upstream } from '../../core/replication/types';
+} from '../../core/backups/archive/wal-files';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { type PostgresReport } from '../../core/model/protocol';
+import { type Upstream } from '../../core/postgres/replication-types';
 import { type Archive } from '../archive/archive';
 
 export interface WalSegmentSwitcherOptions {

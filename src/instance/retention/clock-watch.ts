@@ -2,8 +2,8 @@
 import { join } from 'node:path';
 import { type Log } from '../../adapters/log';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
-import { errorMessage } from '../../core/errors';
-import { advanceClockHistory, type Clocks } from '../../core/retention/clocks';
+import { errorMessage } from '../../core/base/errors';
+import { advanceClockHistory, type Clocks } from '../../core/backups/retention/clocks';
 import { type Archive } from '../archive/archive';
 import { type Worker } from '../workers/worker';
 

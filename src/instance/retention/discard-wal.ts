@@ -1,9 +1,13 @@
 /** Deletes archived WAL that is no longer needed by any backup. */
-import { iterateSegments } from '../../core/archive/inventory';
-import { formatSegmentName, parseWalSegmentName, type WalFile } from '../../core/archive/wal-files';
-import { type WalRetentionDecision } from '../../core/retention/wal';
+import { iterateSegments } from '../../core/backups/archive/inventory';
+import {
+  formatSegmentName,
+  parseWalSegmentName,
+  type WalFile,
+} from '../../core/backups/archive/wal-files';
+import { type WalRetentionDecision } from '../../core/backups/retention/wal';
 import { type ArchiveStore } from '../archive/archive-store';
-import { partOf, type Permitted } from '../../core/retention/permit';
+import { partOf, type Permitted } from '../../core/backups/retention/permit';
 
 export interface DiscardWalOptions {
   readonly segmentBytes: number;

@@ -1,12 +1,12 @@
 /** Passes the policy and the clocks to everything that deletes, and reports why deletions are postponed. */
-import { type InstanceSettings, type PostgresReport, type Report } from '../../core/protocol';
-import { describeClockDisagreement } from '../../core/retention/clocks';
-import { mergeOffSiteRetention } from '../../core/retention/off-site';
-import { hasRetentionRules } from '../../core/retention/pruning';
+import { type InstanceSettings, type PostgresReport, type Report } from '../../core/model/protocol';
+import { describeClockDisagreement } from '../../core/backups/retention/clocks';
+import { mergeOffSiteRetention } from '../../core/backups/retention/off-site';
+import { hasRetentionRules } from '../../core/backups/retention/pruning';
 import { type ActionDependencies } from '../action-context';
 import { type BackupManager } from '../backup/backups';
 import { type AssignmentUpdate, type InstanceComponent } from '../instance-component';
-import { type OffSiteUploader } from '../remote/off-site-uploader';
+import { type OffSiteUploader } from '../off-site/off-site-uploader';
 import { type WorkerSupervisor } from '../workers/supervisor';
 import { ClockWatch } from './clock-watch';
 import { EarlierArchiveExpiry } from './earlier-archive-expiry';

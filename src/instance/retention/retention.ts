@@ -5,23 +5,23 @@
  * timeline for the current one.
  */
 import { type Log } from '../../adapters/log';
-import { type SegmentInventory } from '../../core/archive/types';
-import { type BackupRetentionDecision } from '../../core/retention/backups';
-import { type WalRetentionDecision } from '../../core/retention/wal';
-import { hasRetentionRules } from '../../core/retention/pruning';
-import { summarizeBackup } from '../../core/backup/backup';
-import { type BackupSummary } from '../../core/backup/types';
-import { OperatingError } from '../../core/errors';
-import { type TimelineHistoryFiles } from '../../core/replication/timelines';
+import { type SegmentInventory } from '../../core/model/types/archive';
+import { type BackupRetentionDecision } from '../../core/backups/retention/backups';
+import { type WalRetentionDecision } from '../../core/backups/retention/wal';
+import { hasRetentionRules } from '../../core/backups/retention/pruning';
+import { summarizeBackup } from '../../core/backups/backup';
+import { type BackupSummary } from '../../core/model/types/backup';
+import { OperatingError } from '../../core/base/errors';
+import { type TimelineHistoryFiles } from '../../core/postgres/timelines';
 import { type BackupCatalogue } from '../backup/catalogue';
 import { type WorkerRunContext } from '../workers/worker';
 import {
   ruleOnRetention,
   type RetentionEvidence,
   type RetentionRuling,
-} from '../../core/retention/gate';
-import { partOf, type Permitted } from '../../core/retention/permit';
-import { type Clocks } from '../../core/retention/clocks';
+} from '../../core/backups/retention/gate';
+import { partOf, type Permitted } from '../../core/backups/retention/permit';
+import { type Clocks } from '../../core/backups/retention/clocks';
 
 /**
  * The latest retention policy from the operator leader, together with the state of the local

@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { runProgram } from '../../adapters/postgres/programs';
-import { OperatingError } from '../../core/errors';
+import { OperatingError } from '../../core/base/errors';
 
 export interface QuiescedCopyOptions {
   readonly from: string;

@@ -11,8 +11,8 @@ import {
   parseTimelineHistory,
   timelineHistoryFileName,
   type TimelineHistory,
-} from '../../core/replication/timelines';
-import { planWalPreservation } from '../../core/shared-storage/outdated-copy';
+} from '../../core/postgres/timelines';
+import { planWalPreservation } from '../../core/swarm/storage/outdated-copy';
 import { type ActionDependencies } from '../action-context';
 import { hasStandbySignal } from '../postgres/data-directory';
 import { preserveDivergedWal } from '../rejoin/preserve-wal';

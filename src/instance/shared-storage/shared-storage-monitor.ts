@@ -5,8 +5,8 @@
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
-import { OperatingError } from '../../core/errors';
-import { type SharedStorageReport, type AssignedTask } from '../../core/protocol';
+import { OperatingError } from '../../core/base/errors';
+import { type SharedStorageReport, type AssignedTask } from '../../core/model/protocol';
 import { supportsReflinks } from '../backup/copy-files';
 import {
   type InstanceComponent,

@@ -3,9 +3,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Log } from '../../adapters/log';
 import { type ProbeError, type WriteProbe } from '../../adapters/write-probe';
 import { type Lsn } from '../../core/postgres/lsn';
-import { type PostgresReport, type Report } from '../../core/protocol';
-import { DISK_STALLED_AFTER_MS } from '../../core/servers/disk-health';
-import { type DiskHealth } from '../../core/storage/types';
+import { type PostgresReport, type Report } from '../../core/model/protocol';
+import { DISK_STALLED_AFTER_MS } from '../../core/swarm/servers/disk-health';
+import { type DiskHealth } from '../../core/model/types/storage';
 import { type Worker } from '../workers/worker';
 
 export interface DiskHealthMonitorOptions {

@@ -1,13 +1,13 @@
-/** Monitors and protects the free space on the data volume. The policy is in core/disk-space.ts. */
+/** Monitors and protects the free space on the data volume. The policy is in core/model/disk-space.ts. */
 import { type StatsFs } from 'node:fs';
 import { statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { writeFileDurably } from '../../adapters/postgres/durable-files';
 import { type Log } from '../../adapters/log';
-import { freeSpaceThresholds, classifyVolumeSpace } from '../../core/disk-space';
-import { errorMessage } from '../../core/errors';
-import { READ_ONLY_CONFIG_FILE, renderReadOnlyConfig } from '../../core/postgres/settings';
-import { type VolumeSpace } from '../../core/storage/types';
+import { freeSpaceThresholds, classifyVolumeSpace } from '../../core/model/disk-space';
+import { errorMessage } from '../../core/base/errors';
+import { READ_ONLY_CONFIG_FILE, renderReadOnlyConfig } from '../../core/databases/settings';
+import { type VolumeSpace } from '../../core/model/types/storage';
 import { GrowthRateEstimator } from './growth-rate';
 import { type LocalPostgres } from '../postgres/local-postgres';
 import { shrinkReserveFile, removeReserveFile, hasReserveFile, createReserveFile } from './reserve';

@@ -1,8 +1,8 @@
 /** Reports the free space on Docker's own disk, and whether the off-site volume is on that disk. */
 import { readFile, statfs } from 'node:fs/promises';
-import { classifyVolumeSpace } from '../../core/disk-space';
-import { FILE_ON_DOCKER_DISK, parseMountLayout } from '../../core/storage/mount-table';
-import { type VolumeSpace } from '../../core/storage/types';
+import { classifyVolumeSpace } from '../../core/model/disk-space';
+import { FILE_ON_DOCKER_DISK, parseMountLayout } from '../../core/swarm/storage/mount-table';
+import { type VolumeSpace } from '../../core/model/types/storage';
 import { type InstanceEnvironment } from '../environment';
 import { type ComponentReportFields, type InstanceComponent } from '../instance-component';
 import { type Worker } from '../workers/worker';

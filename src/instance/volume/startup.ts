@@ -4,9 +4,9 @@
  */
 import { access, constants } from 'node:fs/promises';
 import { type Log } from '../../adapters/log';
-import { errorMessage } from '../../core/errors';
-import { type Assignment, type VolumeReport } from '../../core/protocol';
-import { hasNoDataDirectory } from '../../core/restore/lost-volume';
+import { errorMessage } from '../../core/base/errors';
+import { type Assignment, type VolumeReport } from '../../core/model/protocol';
+import { hasNoDataDirectory } from '../../core/backups/restore/lost-volume';
 import { type InstanceEnvironment } from '../environment';
 import { type PersistedVolumeState } from '../local-state';
 import { readLatestDivergence } from '../rejoin/diverged-wal';

@@ -12,8 +12,8 @@
  *     primary-term   the last term in which this server was primary
  *                    (prefixed with `lossless` once the new primary has all its commits)
  *     diverged       WAL saved before a rewind or reclone
- *     restore.json   state of an in-place restore; see core/restore/in-place.ts for its directories
- *     upgrade.json   state of a major upgrade; see core/major-upgrade/journal.ts for its directories
+ *     restore.json   state of an in-place restore; see core/backups/restore/in-place.ts for its directories
+ *     upgrade.json   state of a major upgrade; see core/migration/major-upgrade/journal.ts for its directories
  *     reserve        ballast file, released when the volume is full
  *     spool          WAL fetched from the archive for PostgreSQL, always disposable
  *
@@ -46,15 +46,15 @@ import {
   moveTablespacesIntoDataDirectory,
   moveTablespacesToLocations,
 } from '../../adapters/postgres/tablespaces';
-import { errorMessage } from '../../core/errors';
-import { unsupportedFormatReason, withFormatVersion } from '../../core/format-version';
+import { errorMessage } from '../../core/base/errors';
+import { unsupportedFormatReason, withFormatVersion } from '../../core/base/format-version';
 import { type Lsn } from '../../core/postgres/lsn';
-import { type SyncOverride, type VolumeReport, type VolumeTag } from '../../core/protocol';
-import { isDirectorySwapPhase, RESTORE_FILE_NAMES } from '../../core/restore/in-place';
-import { hasNoDataDirectory } from '../../core/restore/lost-volume';
+import { type SyncOverride, type VolumeReport, type VolumeTag } from '../../core/model/protocol';
+import { isDirectorySwapPhase, RESTORE_FILE_NAMES } from '../../core/backups/restore/in-place';
+import { hasNoDataDirectory } from '../../core/backups/restore/lost-volume';
 import { readRestoreState, resumeInterruptedRestore } from '../restore/in-place';
-import { UPGRADE_FILE_NAMES } from '../../core/major-upgrade/journal';
-import { type KeptDataReport } from '../../core/major-upgrade/protocol';
+import { UPGRADE_FILE_NAMES } from '../../core/migration/major-upgrade/journal';
+import { type KeptDataReport } from '../../core/model/protocol/major-upgrade';
 import { readKeptData, readUpgradeJournal, resumeUpgradeSteps } from '../major-upgrade/volume';
 import { TAG_FILE as TAG } from './tag-file';
 

@@ -1,13 +1,13 @@
 /** Wires up the WAL archive, backups, off-site copies and restores. */
 import { join } from 'node:path';
 import { readControlDataWithEndLsn } from '../../adapters/postgres/control-data';
-import { openOffSiteRepository } from '../../adapters/remote/off-site-repository';
-import { selectVerifiedBackups } from '../../core/archive/backups';
-import { getReportedWalEndPosition } from '../../core/archive/archive-lag';
-import { type Upstream } from '../../core/replication/types';
+import { openOffSiteRepository } from '../../adapters/stores/off-site-repository';
+import { selectVerifiedBackups } from '../../core/backups/archive/backups';
+import { getReportedWalEndPosition } from '../../core/backups/archive/archive-lag';
+import { type Upstream } from '../../core/postgres/replication-types';
 import { Archive } from '../archive/archive';
 import { BackupManager } from '../backup/backups';
-import { OffSiteUploader } from '../remote/off-site-uploader';
+import { OffSiteUploader } from '../off-site/off-site-uploader';
 import { type LocalPostgres } from '../postgres/local-postgres';
 import { type LocalState } from '../local-state';
 import { archiveRemainingWal } from '../restore/restore-copy';
@@ -17,7 +17,7 @@ import { WalSegmentSwitcher } from '../restore/wal-switcher';
 import { RestoreMonitor } from '../restore/restore-monitor';
 import { dataDirectory, hasRewindMarker, spoolDirectoryPath } from '../volume/volume';
 import { prepareForRestore } from '../postgres/starting';
-import { OffSiteRecall } from '../remote/recall';
+import { OffSiteRecall } from '../off-site/recall';
 import { type BaseDependencies } from './dependencies';
 
 export interface Archives {

@@ -3,10 +3,14 @@
  * kernel and still write later, so the next run starts only after it has settled.
  */
 import { type Log } from '../../adapters/log';
-import { backoffMs } from '../../core/backoff';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { WORKER_FAILED_CODE, WORKER_STALLED_CODE, type WorkerReport } from '../../core/workers';
-import { type Reason } from '../../core/reasons';
+import { backoffMs } from '../../core/base/backoff';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import {
+  WORKER_FAILED_CODE,
+  WORKER_STALLED_CODE,
+  type WorkerReport,
+} from '../../core/model/workers';
+import { type Reason } from '../../core/base/reasons';
 import { type Worker } from './worker';
 import { alignDelay } from '../../adapters/align-delay';
 

@@ -1,6 +1,6 @@
 /** Runs the background workers of an instance manager independently and reports their health. */
 import { type Log } from '../../adapters/log';
-import { type WorkerReport } from '../../core/workers';
+import { type WorkerReport } from '../../core/model/workers';
 import { type Worker } from './worker';
 import { SupervisedWorker } from './supervised-worker';
 

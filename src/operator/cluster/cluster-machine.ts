@@ -3,9 +3,9 @@
  * of PostgreSQL and Swarm; it sees only whether there are steps and whether they succeeded. Docker
  * events and reports merely trigger the next iteration.
  */
-import { backoffMs } from '../../core/backoff';
+import { backoffMs } from '../../core/base/backoff';
 import { assign, fromPromise, setup } from 'xstate';
-import { type ErrorKind } from '../../core/errors';
+import { type ErrorKind } from '../../core/base/errors';
 
 /** The operations of the loop, implemented by the cluster's controller. */
 export interface ClusterReconcileLoop {

@@ -3,35 +3,46 @@
  * needs is kept in the store.
  */
 import { type LoginRotation } from '../../core/postgres/types';
-import { isPasswordUnverified } from '../../core/recovery/passwords';
+import { isPasswordUnverified } from '../../core/reconcile/transitions/inherited-passwords';
 import { createActor, type Actor } from 'xstate';
-import { decide, type Decision } from '../../core/decide';
-import { OperatingError, errorMessage, type ErrorKind } from '../../core/errors';
-import { mergeHistories, type HistoryEntry } from '../../core/history';
-import { LEADERSHIP_TIMING } from '../../core/failover/leadership';
+import { decide, type Decision } from '../../core/reconcile/decide';
+import { OperatingError, errorMessage, type ErrorKind } from '../../core/base/errors';
+import { mergeHistories, type HistoryEntry } from '../../core/reconcile/history';
+import { LEADERSHIP_TIMING } from '../../core/availability/failover/leadership';
 import {
   trackConditions,
   type Condition,
   type TrackedCondition,
-} from '../../core/conditions/tracking';
-import { type OperatorProblems } from '../../core/conditions/verdict';
-import { EMPTY_OPERATOR_PROBLEMS, evaluateConditions } from '../../core/conditions/verdicts';
-import { type ClusterObservation } from '../../core/observation';
-import { buildClientDetails, buildClusterDetail, type ClusterDetail } from '../../core/overview';
-import { type Clock, type Store, type StoredRecord, type Swarm } from '../../core/ports';
-import { type HeartbeatResponse, type Report } from '../../core/protocol';
+} from '../../core/reporting/conditions/tracking';
+import { type OperatorProblems } from '../../core/model/condition-result';
+import {
+  EMPTY_OPERATOR_PROBLEMS,
+  evaluateConditions,
+} from '../../core/reporting/conditions/verdicts';
+import { type ClusterObservation } from '../../core/model/observation';
+import {
+  buildClientDetails,
+  buildClusterDetail,
+  type ClusterDetail,
+} from '../../core/reporting/overview';
+import { type Clock, type Store, type StoredRecord, type Swarm } from '../../core/model/ports';
+import { type HeartbeatResponse, type Report } from '../../core/model/protocol';
 import {
   hasReportGracePeriodElapsed,
   type ClusterSnapshot,
   type ClusterView,
-} from '../../core/situation';
-import { listOverlayFaults } from '../../core/overlay/faults';
-import { isCutOff, type OverlayView } from '../../core/overlay/links';
-import { type SpecRecord } from '../../core/spec/spec';
-import { type ClusterState } from '../../core/state';
-import { buildClusterStatus, type GitSourceProblem, type ClusterStatus } from '../../core/status';
-import { describeStep, type ReconcileStep } from '../../core/steps';
-import { recordLeaderTakeover } from '../../core/transitions/roles';
+} from '../../core/model/situation';
+import { listOverlayFaults } from '../../core/reporting/doctor/overlay-faults';
+import { isCutOff, type OverlayView } from '../../core/availability/overlay/links';
+import { type SpecRecord } from '../../core/model/spec/spec';
+import { type ClusterState } from '../../core/model/state';
+import {
+  buildClusterStatus,
+  type GitSourceProblem,
+  type ClusterStatus,
+} from '../../core/reporting/status';
+import { describeStep, type ReconcileStep } from '../../core/model/steps';
+import { recordLeaderTakeover } from '../../core/reconcile/transitions/roles';
 import { type AssignmentPollRequest } from '../../adapters/control/server';
 import { type Log } from '../../adapters/log';
 import { ClusterHistory } from './history';
@@ -49,7 +60,7 @@ import { instrumentReconcileLoop } from '../instrumentation';
 import { type OperatorMetricsRecorder } from '../operator-metrics';
 import { DecisionRecorder } from './recorder';
 import { SwarmView } from './swarm-view';
-import { type ClusterWarning } from '../../core/conditions/warnings';
+import { type ClusterWarning } from '../../core/reporting/conditions/warnings';
 
 /**
  * How long to wait for Swarm, which can stall during a leader election. If Swarm does not respond

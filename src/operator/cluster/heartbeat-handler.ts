@@ -2,20 +2,20 @@
 import { createHash } from 'node:crypto';
 import { type AssignmentPollRequest } from '../../adapters/control/server';
 import { type Log } from '../../adapters/log';
-import { archivePauseRemainingMs } from '../../core/archive/pause';
-import { findAssignment, collectFlushLsns } from '../../core/assignment';
-import { assignedLeaseContract } from '../../core/failover/contract';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { type Clock } from '../../core/ports';
-import { type Assignment, type HeartbeatResponse, type Report } from '../../core/protocol';
-import { buildUploadContext } from '../../core/remote/uploader';
-import { type ClusterView } from '../../core/situation';
+import { archivePauseRemainingMs } from '../../core/backups/archive/pause';
+import { findAssignment, collectFlushLsns } from '../../core/reconcile/assignment';
+import { assignedLeaseContract } from '../../core/availability/failover/contract';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { type Clock } from '../../core/model/ports';
+import { type Assignment, type HeartbeatResponse, type Report } from '../../core/model/protocol';
+import { buildUploadContext } from '../../core/backups/off-site/uploader';
+import { type ClusterView } from '../../core/model/situation';
 import { type PendingObservationUpdate, type ClusterObservationTracker } from './memory';
 import { validateInstanceReport } from './validate-report';
 import { AssignmentWatchers } from './watchers';
-import { selectProgressMarkersToSend } from '../../core/rollback/ledger';
-import { describeStoredOffSite } from '../../core/remote/status';
-import { hasOnlyNewMeasurements } from '../../core/memory/reports';
+import { selectProgressMarkersToSend } from '../../core/availability/outdated-state/ledger';
+import { describeStoredOffSite } from '../../core/backups/off-site/status';
+import { hasOnlyNewMeasurements } from '../../core/reconcile/leader-memory/reports';
 
 export interface HeartbeatHandlerPorts {
   readonly cluster: string;

@@ -1,11 +1,15 @@
 /** Writes the operator leader's decisions and the state record's events to the journal. */
-import { type Decision } from '../../core/decide';
-import { describeServerStates, describeSpecSource, type HistoryEntry } from '../../core/history';
-import { STORE_PRIMARY_LSN_RULE_ID } from '../../core/failover/primary-position';
-import { type ClusterView } from '../../core/situation';
-import { type SpecRecord } from '../../core/spec/spec';
-import { type ClusterState } from '../../core/state';
-import { describeStep } from '../../core/steps';
+import { type Decision } from '../../core/reconcile/decide';
+import {
+  describeServerStates,
+  describeSpecSource,
+  type HistoryEntry,
+} from '../../core/reconcile/history';
+import { STORE_PRIMARY_LSN_RULE_ID } from '../../core/availability/failover/primary-position';
+import { type ClusterView } from '../../core/model/situation';
+import { type SpecRecord } from '../../core/model/spec/spec';
+import { type ClusterState } from '../../core/model/state';
+import { describeStep } from '../../core/model/steps';
 import { type EventJournal } from '../journal';
 
 export class ClusterHistory {

@@ -8,12 +8,12 @@ import {
   buildObservation,
   applyCacheEvent,
   type ClusterCacheState,
-} from '../../core/memory/memory';
-import { type ClusterCacheEvent } from '../../core/memory/events';
-import { type ClusterObservation } from '../../core/observation';
-import { type Clock } from '../../core/ports';
-import { type ClusterSnapshot, type ClusterView } from '../../core/situation';
-import { buildClusterView } from '../../core/build-view';
+} from '../../core/reconcile/leader-memory/memory';
+import { type ClusterCacheEvent } from '../../core/reconcile/leader-memory/events';
+import { type ClusterObservation } from '../../core/model/observation';
+import { type Clock } from '../../core/model/ports';
+import { type ClusterSnapshot, type ClusterView } from '../../core/model/situation';
+import { buildClusterView } from '../../core/reconcile/build-view';
 import { type DecisionRecorder } from './recorder';
 
 export interface ClusterObservationTrackerPorts {

@@ -5,11 +5,11 @@
  */
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
-import { type Decision } from '../../core/decide';
-import { type ClusterCacheEvent } from '../../core/memory/events';
-import { type ClusterCacheState } from '../../core/memory/memory';
-import { type DecisionRecording } from '../../core/memory/recording';
-import { type ClusterSnapshot } from '../../core/situation';
+import { type Decision } from '../../core/reconcile/decide';
+import { type ClusterCacheEvent } from '../../core/reconcile/leader-memory/events';
+import { type ClusterCacheState } from '../../core/reconcile/leader-memory/memory';
+import { type DecisionRecording } from '../../core/reconcile/leader-memory/recording';
+import { type ClusterSnapshot } from '../../core/model/situation';
 
 /** Limits the size of a recording if the cluster takes a long time to settle. */
 const MAX_ENTRIES = 1000;

@@ -4,20 +4,20 @@
  * copy could then grant a lease to a primary that its own write has just demoted.
  */
 import { awaitWithTimeout } from '../../adapters/timeout';
-import { OperatingError } from '../../core/errors';
-import { CLUSTER_LABEL, specRecordName, stateRecordName } from '../../core/names';
-import { type Store, type StoredRecord } from '../../core/ports';
-import { listFormerDefaults } from '../../core/spec/former-defaults';
-import { type SpecRecord } from '../../core/spec/spec';
-import { type ClusterState, type ClusterIdentity } from '../../core/state';
+import { OperatingError } from '../../core/base/errors';
+import { CLUSTER_LABEL, specRecordName, stateRecordName } from '../../core/base/names';
+import { type Store, type StoredRecord } from '../../core/model/ports';
+import { listFormerDefaults } from '../../core/model/spec/former-defaults';
+import { type SpecRecord } from '../../core/model/spec/spec';
+import { type ClusterState, type ClusterIdentity } from '../../core/model/state';
 import {
   chooseIdentity,
   deletedClusterIdentity,
   shouldDiscardIdentity,
   identityRecordName,
   withIdentity,
-} from '../../core/recovery/identity';
-import { listFileSources } from '../../core/spec/file-sources';
+} from '../../core/availability/recovery-files/identity';
+import { listFileSources } from '../../core/model/spec/file-sources';
 
 /**
  * The timeout for store calls, which can hang during a Raft election. Another operator may take

@@ -1,7 +1,7 @@
 /** Keeps the operator leader's observation of Swarm up to date for one cluster. */
-import { errorMessage } from '../../core/errors';
-import { type ObservedSwarm } from '../../core/observation';
-import { type Clock, type Swarm } from '../../core/ports';
+import { errorMessage } from '../../core/base/errors';
+import { type ObservedSwarm } from '../../core/model/observation';
+import { type Clock, type Swarm } from '../../core/model/ports';
 
 /** Refresh interval when Docker reports no changes. */
 const REFRESH_MS = 15_000;

@@ -2,11 +2,11 @@
  * Validates server reports, which arrive as untyped JSON and may come from a different pgswarm
  * version.
  */
-import { findAssignment, collectFlushLsns } from '../../core/assignment';
-import { decide } from '../../core/decide';
-import { errorMessage } from '../../core/errors';
-import { type ClusterView } from '../../core/situation';
-import { buildClusterStatus } from '../../core/status';
+import { findAssignment, collectFlushLsns } from '../../core/reconcile/assignment';
+import { decide } from '../../core/reconcile/decide';
+import { errorMessage } from '../../core/base/errors';
+import { type ClusterView } from '../../core/model/situation';
+import { buildClusterStatus } from '../../core/reporting/status';
 
 /**
  * Validates a server's report by using it to compute the decision, status and assignments. Returns

@@ -7,9 +7,9 @@
 import { createHash } from 'node:crypto';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { errorMessage } from '../../core/errors';
-import { type ValidationFinding, formatFindings } from '../../core/spec/findings';
-import { type Spec } from '../../core/spec/spec';
+import { errorMessage } from '../../core/base/errors';
+import { type ValidationFinding, formatFindings } from '../../core/model/spec/findings';
+import { type Spec } from '../../core/model/spec/spec';
 import { readFileFingerprint } from '../../adapters/files/fingerprint';
 import { type Log } from '../../adapters/log';
 

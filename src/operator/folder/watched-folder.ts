@@ -1,11 +1,11 @@
 /** Stores valid specs from the watched directory and reports invalid files. */
 import { readDocument } from '../../adapters/files/documents';
 import { type Log } from '../../adapters/log';
-import { specRecordName } from '../../core/names';
-import { type SpecRecord } from '../../core/spec/spec';
+import { specRecordName } from '../../core/base/names';
+import { type SpecRecord } from '../../core/model/spec/spec';
 import { acceptSpec } from '../accept-spec';
 import { type Operator } from '../operator';
-import { type Clock } from '../../core/ports';
+import { type Clock } from '../../core/model/ports';
 import { SpecDirectoryWatcher } from './spec-folder';
 import { validateSubmittedDocument, type ValidationPorts } from '../validate-spec';
 

@@ -5,12 +5,12 @@
 import { type ParsedGitFile } from '../../adapters/git/files';
 import { editDeclaredPrimary } from '../../adapters/files/edit-primary';
 import { type GitRepository } from '../../adapters/git/repository';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { planGitWriteBack, type GitWriteBack } from '../../core/git/adopt';
-import { describeCommit } from '../../core/git/source';
-import { type SpecRecord } from '../../core/spec/spec';
-import { type ClusterState } from '../../core/state';
-import { type GitSourceProblem } from '../../core/status';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { planGitWriteBack, type GitWriteBack } from '../../core/reconcile/git/adopt';
+import { describeCommit } from '../../core/reconcile/git/source';
+import { type SpecRecord } from '../../core/model/spec/spec';
+import { type ClusterState } from '../../core/model/state';
+import { type GitSourceProblem } from '../../core/reporting/status';
 import { type GitSyncResult } from './sync';
 
 export interface GitWriteBackPorts {

@@ -2,19 +2,19 @@
  * Polls a Git branch while this operator is the leader. A webhook triggers an immediate poll, and
  * failures are retried with exponential backoff.
  */
-import { backoffMs } from '../../core/backoff';
+import { backoffMs } from '../../core/base/backoff';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Log } from '../../adapters/log';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { shortCommitId } from '../../core/git/source';
-import { type GitSourceProblem } from '../../core/status';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { shortCommitId } from '../../core/reconcile/git/source';
+import { type GitSourceProblem } from '../../core/reporting/status';
 import { type GitWriteBackResult } from './adopt';
 import { type FileSyncOutcome, type GitSyncResult } from './sync';
 import { ignoreAbortError } from '../../adapters/abort';
-import { type GitPoll, type GitPollStatus } from '../../core/git/poll';
-import { planGitWriteBack } from '../../core/git/adopt';
-import { type SpecRecord } from '../../core/spec/spec';
-import { type ClusterState } from '../../core/state';
+import { type GitPoll, type GitPollStatus } from '../../core/reconcile/git/poll';
+import { planGitWriteBack } from '../../core/reconcile/git/adopt';
+import { type SpecRecord } from '../../core/model/spec/spec';
+import { type ClusterState } from '../../core/model/state';
 
 export interface GitPollerPorts {
   readonly log: Log;

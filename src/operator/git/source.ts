@@ -4,14 +4,17 @@ import { postCommitStatus, type CommitStatus } from '../../adapters/git/commit-s
 import { GitFileCache } from '../../adapters/git/files';
 import { GitRepository, type GitDirectories } from '../../adapters/git/repository';
 import { type Log } from '../../adapters/log';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { shortCommitId } from '../../core/git/source';
-import { type GitSettings, type GitSettingsResult } from '../../core/git/settings';
-import { specRecordName, stateRecordName } from '../../core/names';
-import { type Clock, type Store } from '../../core/ports';
-import { type SpecRecord, type AppliedGitRevision } from '../../core/spec/spec';
-import { type ClusterState } from '../../core/state';
-import { type GitSourceProblem } from '../../core/status';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { shortCommitId } from '../../core/reconcile/git/source';
+import {
+  type GitSettings,
+  type GitSettingsResult,
+} from '../../core/swarm/installation/git-settings';
+import { specRecordName, stateRecordName } from '../../core/base/names';
+import { type Clock, type Store } from '../../core/model/ports';
+import { type SpecRecord, type AppliedGitRevision } from '../../core/model/spec/spec';
+import { type ClusterState } from '../../core/model/state';
+import { type GitSourceProblem } from '../../core/reporting/status';
 import { acceptSpec, trackGitRevision } from '../accept-spec';
 import { writePrimariesBackToGit, type GitWriteBackResult } from './adopt';
 import { GitPoller } from './poller';
@@ -24,8 +27,8 @@ import {
 } from './sync';
 import { recordClusterEvent } from '../record-event';
 import { type Operator } from '../operator';
-import { describeRefusal, findRefusal } from '../../core/operations/conflicts';
-import { listRecordedOperations } from '../../core/operations/recorded';
+import { describeRefusal, findRefusal } from '../../core/availability/operations/conflicts';
+import { listRecordedOperations } from '../../core/availability/operations/recorded';
 import { validateSubmittedDocument, type ValidationPorts } from '../validate-spec';
 
 export interface GitSourceDependencies extends ValidationPorts {

@@ -1,6 +1,6 @@
 /**
  * Performs one poll: fetches the branch, reads the cluster files, and carries out the action that
- * `core/git/follow` selects for each cluster. An invalid file does not block other clusters.
+ * `core/reconcile/git/follow` selects for each cluster. An invalid file does not block other clusters.
  */
 import {
   extractClusterName,
@@ -9,18 +9,18 @@ import {
 } from '../../adapters/git/files';
 import { type GitRepository } from '../../adapters/git/repository';
 import { type ValidationResult } from '../../adapters/files/documents';
-import { OperatingError } from '../../core/errors';
-import { createFieldError, formatFindings } from '../../core/spec/findings';
+import { OperatingError } from '../../core/base/errors';
+import { createFieldError, formatFindings } from '../../core/model/spec/findings';
 import {
   chooseGitSyncAction,
   findDeletionDoubt,
   type BranchHead,
   type ClusterGitState,
   type GitSyncAction,
-} from '../../core/git/follow';
-import { type GitSettings } from '../../core/git/settings';
-import { type SpecRecord, type Commit, type AppliedGitRevision } from '../../core/spec/spec';
-import { type GitSourceProblem } from '../../core/status';
+} from '../../core/reconcile/git/follow';
+import { type GitSettings } from '../../core/swarm/installation/git-settings';
+import { type SpecRecord, type Commit, type AppliedGitRevision } from '../../core/model/spec/spec';
+import { type GitSourceProblem } from '../../core/reporting/status';
 import { type SpecSubmission, type AcceptSpecResult } from '../accept-spec';
 
 /** The result of syncing one cluster file. */

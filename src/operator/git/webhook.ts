@@ -2,8 +2,8 @@
 import { createLeaderDispatcher, type LocalServerPorts } from '../../adapters/control/local-server';
 import { readGitSecretFile } from '../../adapters/git/repository';
 import { createWebhookServer } from '../../adapters/git/webhook';
-import { errorMessage } from '../../core/errors';
-import { type GitSettingsResult } from '../../core/git/settings';
+import { errorMessage } from '../../core/base/errors';
+import { type GitSettingsResult } from '../../core/swarm/installation/git-settings';
 import { GIT_PUSH_NOTIFICATION } from '../cli-routes';
 
 /** Starts the webhook server and returns a function that stops it. */

@@ -2,12 +2,12 @@
 import { sendHttpRequest } from '../../adapters/http-request';
 import { fingerprint } from '../../adapters/keys';
 import { type Log } from '../../adapters/log';
-import { backoffMs } from '../../core/backoff';
-import { errorMessage } from '../../core/errors';
-import { type Notification } from '../../core/notifications/types';
-import { buildPayload } from '../../core/notifications/payloads';
-import { type Receiver } from '../../core/notifications/receivers';
-import { type Clock } from '../../core/ports';
+import { backoffMs } from '../../core/base/backoff';
+import { errorMessage } from '../../core/base/errors';
+import { type Notification } from '../../core/reporting/notifications/types';
+import { buildPayload } from '../../core/reporting/notifications/payloads';
+import { type Receiver } from '../../core/reporting/notifications/receivers';
+import { type Clock } from '../../core/model/ports';
 
 const TIMEOUT_MS = 15_000;
 const FIRST_BACKOFF_MS = 10_000;

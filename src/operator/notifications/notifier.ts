@@ -6,10 +6,10 @@ import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { type Log } from '../../adapters/log';
-import { type ClusterWarning } from '../../core/conditions/warnings';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { NOTIFICATIONS_RECORD_NAME } from '../../core/names';
-import { type Notification } from '../../core/notifications/types';
+import { type ClusterWarning } from '../../core/reporting/conditions/warnings';
+import { errorMessage, OperatingError } from '../../core/base/errors';
+import { NOTIFICATIONS_RECORD_NAME } from '../../core/base/names';
+import { type Notification } from '../../core/reporting/notifications/types';
 import {
   EMPTY_LEDGER,
   isAllWell,
@@ -20,10 +20,10 @@ import {
   trimQueue,
   type ClusterStatuses,
   type NotificationLedger,
-} from '../../core/notifications/ledger';
-import { MAX_GROUP_SIZE } from '../../core/notifications/payloads';
-import { parseReceivers, type Receiver } from '../../core/notifications/receivers';
-import { type Clock, type Store } from '../../core/ports';
+} from '../../core/reporting/notifications/ledger';
+import { MAX_GROUP_SIZE } from '../../core/reporting/notifications/payloads';
+import { parseReceivers, type Receiver } from '../../core/reporting/notifications/receivers';
+import { type Clock, type Store } from '../../core/model/ports';
 import { Channel, deliver } from './channel';
 
 const CHECK_INTERVAL_MS = 5000;

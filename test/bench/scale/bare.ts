@@ -4,10 +4,10 @@
  */
 import { createLogger } from 'winston';
 import { createControlServer } from '../../../src/adapters/control/server';
-import { findAssignment } from '../../../src/core/assignment';
-import { OPERATOR_PORT } from '../../../src/core/names';
-import { type HeartbeatResponse } from '../../../src/core/protocol';
-import { buildClusterView } from '../../../src/core/build-view';
+import { findAssignment } from '../../../src/core/reconcile/assignment';
+import { OPERATOR_PORT } from '../../../src/core/base/names';
+import { type HeartbeatResponse } from '../../../src/core/model/protocol';
+import { buildClusterView } from '../../../src/core/reconcile/build-view';
 import { running } from '../../support/world';
 import { pairs } from './clusters';
 

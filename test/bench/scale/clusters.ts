@@ -8,10 +8,10 @@ import {
   computeSecretFingerprints,
   type ClusterSecrets,
 } from '../../../src/adapters/keys';
-import { type ObservedNode, type ObservedSwarm } from '../../../src/core/observation';
-import { type Report } from '../../../src/core/protocol';
-import { type SpecRecord } from '../../../src/core/spec/spec';
-import { type ClusterState } from '../../../src/core/state';
+import { type ObservedNode, type ObservedSwarm } from '../../../src/core/model/observation';
+import { type Report } from '../../../src/core/model/protocol';
+import { type SpecRecord } from '../../../src/core/model/spec/spec';
+import { type ClusterState } from '../../../src/core/model/state';
 import { empty, settle } from '../../support/world';
 
 /** The root key of the benchmark's temporary installation. */

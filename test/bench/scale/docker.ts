@@ -9,7 +9,7 @@ import {
   RECORD_PAYLOAD_LABEL,
   specRecordName,
   stateRecordName,
-} from '../../../src/core/names';
+} from '../../../src/core/base/names';
 import { nodes, type Pair } from './clusters';
 
 interface Config {

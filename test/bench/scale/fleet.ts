@@ -6,8 +6,8 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { Socket, type TcpSocketConnectOpts } from 'node:net';
 import { createLogger } from 'winston';
 import { ControlClient, type ControlResponse } from '../../../src/adapters/control/client';
-import { OPERATOR_PORT } from '../../../src/core/names';
-import { HEARTBEAT_INTERVAL_MS, type Report } from '../../../src/core/protocol';
+import { OPERATOR_PORT } from '../../../src/core/base/names';
+import { HEARTBEAT_INTERVAL_MS, type Report } from '../../../src/core/model/protocol';
 import { HeartbeatSender } from '../../../src/instance/lease/heartbeats';
 import { pairs, type Pair } from './clusters';
 

@@ -5,7 +5,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { OPERATOR_SERVICE, OPERATOR_SOCKET, ROOT_KEY_FILE } from '../../../src/core/names';
+import { OPERATOR_SERVICE, OPERATOR_SOCKET, ROOT_KEY_FILE } from '../../../src/core/base/names';
 
 const HOSTS = '/run/hosts';
 /** This environment variable identifies the mount namespace of the parent process. */

@@ -10,20 +10,20 @@ import { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { PeerClient } from '../../../src/adapters/control/peer-client';
 import { createLog } from '../../../src/adapters/log';
-import { OffSiteRepository } from '../../../src/adapters/remote/off-site-repository';
-import { S3Store } from '../../../src/adapters/remote/s3-store';
-import { selectBaseBackups } from '../../../src/core/archive/backups';
-import { type SegmentInventory } from '../../../src/core/archive/types';
-import { formatSegmentName, segmentStartLsn } from '../../../src/core/archive/wal-files';
-import { summarizeBackup } from '../../../src/core/backup/backup';
-import { type CataloguedBackup } from '../../../src/core/backup/types';
-import { type OffSiteReport } from '../../../src/core/protocol';
+import { OffSiteRepository } from '../../../src/adapters/stores/off-site-repository';
+import { S3Store } from '../../../src/adapters/stores/s3-store';
+import { selectBaseBackups } from '../../../src/core/backups/archive/backups';
+import { type SegmentInventory } from '../../../src/core/model/types/archive';
+import { formatSegmentName, segmentStartLsn } from '../../../src/core/backups/archive/wal-files';
+import { summarizeBackup } from '../../../src/core/backups/backup';
+import { type CataloguedBackup } from '../../../src/core/model/types/backup';
+import { type OffSiteReport } from '../../../src/core/model/protocol';
 import { Archive } from '../../../src/instance/archive/archive';
 import '../../../src/instance/main';
 import {
   OffSiteUploader,
   type OffSiteUploaderOptions,
-} from '../../../src/instance/remote/off-site-uploader';
+} from '../../../src/instance/off-site/off-site-uploader';
 import { RetentionEnforcer } from '../../../src/instance/retention/retention';
 import { WorkerSupervisor } from '../../../src/instance/workers/supervisor';
 

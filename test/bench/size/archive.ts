@@ -12,16 +12,16 @@ import { join } from 'node:path';
 import { ModuleKind, ScriptTarget, transpileModule } from 'typescript';
 import { createLogger } from 'winston';
 import { createPeerServer, type PeerServerPorts } from '../../../src/adapters/control/peer-server';
-import { computeEncryptionKeyId } from '../../../src/adapters/remote/encryption';
-import { iterateSegments } from '../../../src/core/archive/inventory';
-import { type SegmentInventory } from '../../../src/core/archive/types';
-import { truncateFileHash } from '../../../src/core/archive/stored-files';
-import { formatSegmentName, segmentStartLsn } from '../../../src/core/archive/wal-files';
+import { computeEncryptionKeyId } from '../../../src/adapters/stores/encryption';
+import { iterateSegments } from '../../../src/core/backups/archive/inventory';
+import { type SegmentInventory } from '../../../src/core/model/types/archive';
+import { truncateFileHash } from '../../../src/core/backups/archive/stored-files';
+import { formatSegmentName, segmentStartLsn } from '../../../src/core/backups/archive/wal-files';
 import {
   timelineHistoryFileName,
   type TimelineHistoryFiles,
-} from '../../../src/core/replication/timelines';
-import { type TimelineHistoryEntry } from '../../../src/core/replication/types';
+} from '../../../src/core/postgres/timelines';
+import { type TimelineHistoryEntry } from '../../../src/core/postgres/replication-types';
 import { step } from '../../lab/progress';
 import { run } from '../../lab/shell';
 import { repository } from '../../lab/stage';

@@ -8,9 +8,9 @@ import { randomBytes } from 'node:crypto';
 import { chmodSync, chownSync, mkdirSync, writeFileSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { type BackupInstruction } from '../../../src/core/backup/types';
-import { type InstanceSettings, type Report } from '../../../src/core/protocol';
-import { buildBootstrapRestoreConfig } from '../../../src/core/restore/bootstrap';
+import { type BackupInstruction } from '../../../src/core/model/types/backup';
+import { type InstanceSettings, type Report } from '../../../src/core/model/protocol';
+import { buildBootstrapRestoreConfig } from '../../../src/core/backups/restore/bootstrap';
 import { primaryWith, settingsWith } from '../../integration/support/assignments';
 import { FakeLeader } from '../../integration/support/fake-leader';
 import {
@@ -31,7 +31,7 @@ import { eventually } from '../../support/eventually';
 import { timed } from './results';
 import { setTimeout as pause } from 'node:timers/promises';
 import { measureDirectorySize } from '../../../src/instance/rejoin/disk-space';
-import { DRILL_RECOVERY_TARGET } from '../../../src/core/restore/scratch-restore';
+import { DRILL_RECOVERY_TARGET } from '../../../src/core/backups/restore/scratch-restore';
 
 type Tool = 'pgswarm' | 'pgBackRest';
 export type BackupTimes = Record<string, Partial<Record<Tool, number[]>>>;

@@ -1,6 +1,6 @@
 /** A pgswarm pair in the lab, for the cases that need real servers. */
 import { dump } from 'js-yaml';
-import { type ClusterStatus } from '../../../src/core/status';
+import { type ClusterStatus } from '../../../src/core/reporting/status';
 import { Deployment } from '../../e2e/deployment';
 import { docker } from '../../lab/docker';
 import { resourceName } from '../../lab/nodes';

@@ -3,8 +3,8 @@ import { createReadStream, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { formatRemoteWalName } from '../../../src/core/remote/items';
-import { MultipartUploader } from '../../../src/instance/remote/item-writer';
+import { formatRemoteWalName } from '../../../src/core/backups/off-site/items';
+import { MultipartUploader } from '../../../src/instance/off-site/item-writer';
 import { archiveSegments, openWalUploader, WORK } from '../../support/wal-uploads';
 import { median, spread, timed, type Row, type SizeOptions } from './results';
 

@@ -1,7 +1,7 @@
 /** The term histories of a cluster before and after a switchover, as a release stored them. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type ClusterState } from '../../../src/core/state';
+import { type ClusterState } from '../../../src/core/model/state';
 import { recordFolder } from '../recorded';
 
 export interface Moment {

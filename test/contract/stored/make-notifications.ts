@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { format, resolveConfig } from 'prettier';
-import { type Condition } from '../../../src/core/status';
+import { type Condition } from '../../../src/core/reporting/status';
 import { TransitionKeeper } from '../../../src/operator/transition-keeper';
 import { MemoryStore } from '../../support/memory-store';
 import { recorded } from '../recorded';

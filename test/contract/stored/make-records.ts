@@ -1,13 +1,13 @@
 /** Writes the record fixtures with the code of this checkout. See ../README.md. */
 import { writeFileSync } from 'node:fs';
 import { format, resolveConfig } from 'prettier';
-import { specRecordName, stateRecordName } from '../../../src/core/names';
+import { specRecordName, stateRecordName } from '../../../src/core/base/names';
 import {
   ZERO_RESTORE_DURATIONS,
   DRILL_RECOVERY_TARGET,
-} from '../../../src/core/restore/scratch-restore';
-import { type Spec } from '../../../src/core/spec/spec';
-import { type ClusterState } from '../../../src/core/state';
+} from '../../../src/core/backups/restore/scratch-restore';
+import { type Spec } from '../../../src/core/model/spec/spec';
+import { type ClusterState } from '../../../src/core/model/state';
 import { running } from '../../support/cli-ports';
 import { specsRead } from '../spec';
 import { recordsFile, storeOn, type Configs, type StoredRecords } from './records';

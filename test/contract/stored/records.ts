@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Docker } from '../../../src/adapters/swarm/docker';
 import { createSwarmStore } from '../../../src/adapters/swarm/store';
-import { type Store } from '../../../src/core/ports';
-import { type ClusterSnapshot } from '../../../src/core/situation';
+import { type Store } from '../../../src/core/model/ports';
+import { type ClusterSnapshot } from '../../../src/core/model/situation';
 import { recordFolder } from '../recorded';
 
 /** Specs of Swarm configs, by name. */

@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type InstanceSettings, type AssignedTask } from '../../../src/core/protocol';
+import { type InstanceSettings, type AssignedTask } from '../../../src/core/model/protocol';
 import { FakeLeader } from '../../integration/support/fake-leader';
 import { findBinDirectory, InstanceProcess } from '../../integration/support/instance-process';
 import { eventually } from '../../support/eventually';

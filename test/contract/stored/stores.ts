@@ -1,7 +1,7 @@
 /** Serves the off-site folder of a volume fixture as a volume, over SFTP or as an Azure container. */
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
-import { type RemoteArchiveSpec } from '../../../src/core/remote/types';
+import { type RemoteArchiveSpec } from '../../../src/core/model/types/off-site';
 import { startAzurite, startSftpServer } from '../../support/store-servers';
 
 export type StoreKind = 'volume' | 'sftp' | 'azure';

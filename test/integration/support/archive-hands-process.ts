@@ -1,7 +1,7 @@
 /** A standalone process that handles PostgreSQL's archive and restore commands. */
 import { EventEmitter, once } from 'node:events';
 import { createLogger } from 'winston';
-import { type Compression } from '../../../src/core/archive/stored-files';
+import { type Compression } from '../../../src/core/backups/archive/stored-files';
 import { Archiver } from '../../../src/instance/archive/archiver';
 import { ArchiveStore } from '../../../src/instance/archive/archive-store';
 import { WalRestorer } from '../../../src/instance/archive/restorer';

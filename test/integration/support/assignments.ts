@@ -1,5 +1,5 @@
 /** Default settings and tasks for test assignments. */
-import { type InstanceSettings, type AssignedTask } from '../../../src/core/protocol';
+import { type InstanceSettings, type AssignedTask } from '../../../src/core/model/protocol';
 
 /** Returns settings for a small server that accepts password logins from localhost. */
 export const settingsWith = (changes: Partial<InstanceSettings> = {}): InstanceSettings => ({

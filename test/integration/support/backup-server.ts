@@ -3,8 +3,8 @@ import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync, chownSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { REPLICATION_ROLE } from '../../../src/core/names';
-import { type ServerEnvironment } from '../../../src/core/postgres/settings';
+import { REPLICATION_ROLE } from '../../../src/core/base/names';
+import { type ServerEnvironment } from '../../../src/core/databases/settings';
 import { freePort } from '../../support/free-port';
 import { runAs } from './instance-process';
 

@@ -2,7 +2,7 @@
  * A minimal instance manager that runs only PostgreSQL and the watchdog. It takes commands from the
  * parent test and reports every state change.
  */
-import { errorMessage, OperatingError } from '../../../src/core/errors';
+import { errorMessage, OperatingError } from '../../../src/core/base/errors';
 import { createLog } from '../../../src/adapters/log';
 import { startWatchdog } from '../../../src/instance/lease/watchdog';
 import { LocalPostgres } from '../../../src/instance/postgres/local-postgres';

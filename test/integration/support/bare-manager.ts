@@ -3,9 +3,9 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { OperatingError } from '../../../src/core/errors';
-import { type PostgresReport } from '../../../src/core/protocol';
-import { type Reason } from '../../../src/core/reasons';
+import { OperatingError } from '../../../src/core/base/errors';
+import { type PostgresReport } from '../../../src/core/model/protocol';
+import { type Reason } from '../../../src/core/base/reasons';
 import { runAs } from './instance-process';
 import { LOADER } from '../../support/loader';
 

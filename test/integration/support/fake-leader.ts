@@ -17,7 +17,7 @@ import {
   type InstanceSettings,
   type Report,
   type AssignedTask,
-} from '../../../src/core/protocol';
+} from '../../../src/core/model/protocol';
 
 export interface TimedReport {
   readonly report: Report;

@@ -1,7 +1,7 @@
 /** A fake Docker API on a Unix socket, sufficient for Prometheus to discover Swarm tasks. */
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
-import { CLUSTER_LABEL, CONTROL_NETWORK, SERVER_LABEL } from '../../../src/core/names';
+import { CLUSTER_LABEL, CONTROL_NETWORK, SERVER_LABEL } from '../../../src/core/base/names';
 
 export interface FakeTask {
   readonly service: string;

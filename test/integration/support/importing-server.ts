@@ -3,13 +3,13 @@ import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Client } from 'pg';
-import { closeForImport } from '../../../src/core/import/settings';
+import { closeForImport } from '../../../src/core/migration/import/settings';
 import {
   type ImportOrder,
   type ImportReport,
   type ImportSpec,
-} from '../../../src/core/import/types';
-import { type AssignedTask, type InstanceSettings } from '../../../src/core/protocol';
+} from '../../../src/core/model/types/import';
+import { type AssignedTask, type InstanceSettings } from '../../../src/core/model/protocol';
 import { FakeLeader } from './fake-leader';
 import { InstanceProcess } from './instance-process';
 

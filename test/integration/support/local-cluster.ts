@@ -8,9 +8,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
-import { slotName } from '../../../src/core/names';
-import { type Assignment, type InstanceSettings, type Report } from '../../../src/core/protocol';
-import { type Upstream } from '../../../src/core/replication/types';
+import { slotName } from '../../../src/core/base/names';
+import {
+  type Assignment,
+  type InstanceSettings,
+  type Report,
+} from '../../../src/core/model/protocol';
+import { type Upstream } from '../../../src/core/postgres/replication-types';
 import { FakeLeader, type TimedReport } from './fake-leader';
 import { InstanceProcess } from './instance-process';
 import { isPrimary, isStreaming } from './reports';

@@ -4,9 +4,13 @@ import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { slotName } from '../../../src/core/names';
-import { type InstanceSettings, type Report, type AssignedTask } from '../../../src/core/protocol';
-import { type Upstream } from '../../../src/core/replication/types';
+import { slotName } from '../../../src/core/base/names';
+import {
+  type InstanceSettings,
+  type Report,
+  type AssignedTask,
+} from '../../../src/core/model/protocol';
+import { type Upstream } from '../../../src/core/postgres/replication-types';
 import { eventually } from '../../support/eventually';
 import { FakeLeader } from './fake-leader';
 import { InstanceProcess } from './instance-process';

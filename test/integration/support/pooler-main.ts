@@ -1,7 +1,7 @@
 /** Runs the endpoint's PgBouncer supervisor in its own process, because PgBouncer refuses root. */
 import { createLog } from '../../../src/adapters/log';
-import { type EndpointRoute } from '../../../src/core/endpoint/route';
-import { type EndpointNeighbors } from '../../../src/core/endpoint/status';
+import { type EndpointRoute } from '../../../src/core/swarm/endpoint/route';
+import { type EndpointNeighbors } from '../../../src/core/swarm/endpoint/status';
 import { Pooler, type PoolerOptions } from '../../../src/endpoint/pooler';
 import { StatusMonitor } from '../../../src/endpoint/status-monitor';
 

@@ -1,5 +1,5 @@
 /** Predicates for waiting on instance manager reports. */
-import { type Report } from '../../../src/core/protocol';
+import { type Report } from '../../../src/core/model/protocol';
 import { isStreaming as streams } from '../../../src/instance/postgres/stream-failures';
 
 export const isPrimary = ({ postgres }: Report): boolean => postgres.state === 'primary';

@@ -4,7 +4,7 @@
  */
 import { cp } from 'node:fs/promises';
 import { createLog } from '../../../src/adapters/log';
-import { errorMessage, OperatingError } from '../../../src/core/errors';
+import { errorMessage, OperatingError } from '../../../src/core/base/errors';
 import { runRestoreDrill } from '../../../src/instance/restore/restore-drill';
 import {
   clearScratchDirectories,

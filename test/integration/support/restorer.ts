@@ -2,9 +2,9 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { resolve } from 'node:path';
-import { OperatingError } from '../../../src/core/errors';
-import { type RecoveryResult } from '../../../src/core/restore/recovery';
-import { type Reason } from '../../../src/core/reasons';
+import { OperatingError } from '../../../src/core/base/errors';
+import { type RecoveryResult } from '../../../src/core/backups/restore/recovery';
+import { type Reason } from '../../../src/core/base/reasons';
 import { type DrillRequest, type DrillReport } from '../../../src/instance/restore/restore-drill';
 import {
   type RecoveryRequest,

@@ -3,13 +3,16 @@ import { randomBytes } from 'node:crypto';
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type BackupInstruction } from '../../../src/core/backup/types';
-import { type InstanceSettings, type Report } from '../../../src/core/protocol';
+import { type BackupInstruction } from '../../../src/core/model/types/backup';
+import { type InstanceSettings, type Report } from '../../../src/core/model/protocol';
 import {
   type InPlaceRestoreRequest,
   type RestoreFeasibility,
-} from '../../../src/core/restore/types';
-import { parseRecoveryTarget, type RecoveryTargetDocument } from '../../../src/core/restore/target';
+} from '../../../src/core/model/types/restore';
+import {
+  parseRecoveryTarget,
+  type RecoveryTargetDocument,
+} from '../../../src/core/backups/restore/target';
 import { FakeLeader } from './fake-leader';
 import { InstanceProcess } from './instance-process';
 import { isPrimary } from './reports';

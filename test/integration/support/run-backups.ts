@@ -2,15 +2,15 @@
 import { promises as files } from 'node:fs';
 import { createLog } from '../../../src/adapters/log';
 import { LocalConnection } from '../../../src/adapters/postgres/local-connection';
-import { type BackupProgress } from '../../../src/core/backup/base-backup';
+import { type BackupProgress } from '../../../src/core/backups/base-backup';
 import { BackupCatalogue } from '../../../src/instance/backup/catalogue';
 import { loadDump } from '../../../src/instance/backup/load-dump';
 import { takeBackupWithFallback } from '../../../src/instance/backup/full-fallback';
 import { createDataDirectoryFromBackup } from '../../../src/instance/backup/unpack';
 import { verifyBackup } from '../../../src/instance/backup/verify';
-import { errorMessage, OperatingError } from '../../../src/core/errors';
+import { errorMessage, OperatingError } from '../../../src/core/base/errors';
 import { type BackupProcessOptions, type CommitPhase, type Order } from './backup-process';
-import { permit } from '../../../src/core/retention/permit';
+import { permit } from '../../../src/core/backups/retention/permit';
 
 const { archive, systemIdentifier, machine, dataDirectory, binDirectory } = JSON.parse(
   process.argv[2] ?? '',

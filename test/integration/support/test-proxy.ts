@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createLog } from '../../../src/adapters/log';
-import { type EndpointRoute } from '../../../src/core/endpoint/route';
+import { type EndpointRoute } from '../../../src/core/swarm/endpoint/route';
 import { TransparentProxy } from '../../../src/endpoint/proxy';
 import { freePort } from '../../support/free-port';
 

@@ -1,6 +1,6 @@
 /** Restores each copy alone into a new cluster in an empty Swarm, and compares it with the model. */
 import { join } from 'node:path';
-import { archiveVolumeName } from '../../../src/core/names';
+import { archiveVolumeName } from '../../../src/core/base/names';
 import { compareLsn } from '../../../src/core/postgres/lsn';
 import { archiveSpec, Difference, WAIT, type Life } from '../life';
 import { differences, type Contents } from '../model/contents';

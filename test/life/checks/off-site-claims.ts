@@ -1,5 +1,5 @@
 /** What the status claims about the off-site copy. */
-import { type OffSiteStatus } from '../../../src/core/remote/status';
+import { type OffSiteStatus } from '../../../src/core/backups/off-site/status';
 import { type Life } from '../life';
 
 export const offSiteOf = ({ place }: Life): OffSiteStatus | undefined => place.status()?.offSite;

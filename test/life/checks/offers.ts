@@ -1,6 +1,6 @@
 /** What the status offers to restore. A refusal of such a target fails the life. */
 import { compareLsn } from '../../../src/core/postgres/lsn';
-import { type RecoveryWindowReport } from '../../../src/core/archive/types';
+import { type RecoveryWindowReport } from '../../../src/core/model/types/archive';
 import { Difference, type Life } from '../life';
 import { type Typed } from '../place/place';
 

@@ -1,8 +1,8 @@
 /** Logs in as the database owner, with the password that `pgswarm connect` would print. */
 import { decodeControlKey, deriveRolePassword } from '../../../src/adapters/keys';
-import { stateRecordName } from '../../../src/core/names';
-import { loginName } from '../../../src/core/postgres/logins';
-import { type ClusterState } from '../../../src/core/state';
+import { stateRecordName } from '../../../src/core/base/names';
+import { loginName } from '../../../src/core/databases/logins';
+import { type ClusterState } from '../../../src/core/model/state';
 import { CLUSTER, type Place } from '../place/place';
 import { findSecrets } from '../place/root-keys';
 

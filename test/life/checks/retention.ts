@@ -1,8 +1,8 @@
 /** Checks that no backup disappears which the retention policy certainly keeps. */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { archiveVolumeName } from '../../../src/core/names';
-import { type BackupStatus } from '../../../src/core/status';
+import { archiveVolumeName } from '../../../src/core/base/names';
+import { type BackupStatus } from '../../../src/core/reporting/status';
 import { type Layout } from '../layout';
 import { Difference, type Life } from '../life';
 import { CLUSTER } from '../place/place';

@@ -3,8 +3,8 @@
  * commits nothing, so that idle clusters stay idle and recovery targets stay exact.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import { errorMessage } from '../../../src/core/errors';
-import { type ClusterStatus } from '../../../src/core/status';
+import { errorMessage } from '../../../src/core/base/errors';
+import { type ClusterStatus } from '../../../src/core/reporting/status';
 import { Difference } from '../life';
 import { type Place } from '../place/place';
 

@@ -1,5 +1,5 @@
 /** Scenarios for standbys that link their own files, and for the work that follows an upgrade. */
-import { type ClusterStatus } from '../../../src/core/status';
+import { type ClusterStatus } from '../../../src/core/reporting/status';
 import { expect } from 'chai';
 import { untilRestorable } from '../checks/off-site-claims';
 import { claimsWritable } from '../checks/writable';

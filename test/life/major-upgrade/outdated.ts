@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { rename, rm } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
-import { archiveVolumeName, dataVolumeName } from '../../../src/core/names';
+import { archiveVolumeName, dataVolumeName } from '../../../src/core/base/names';
 import { WAIT } from '../life';
 import { CLUSTER } from '../place/place';
 import { PAIR, type Scenario } from './scenarios';

@@ -2,9 +2,9 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { archiveVolumeName, stateRecordName } from '../../../src/core/names';
-import { DAY_MS } from '../../../src/core/retention/tiers';
-import { type ClusterState } from '../../../src/core/state';
+import { archiveVolumeName, stateRecordName } from '../../../src/core/base/names';
+import { DAY_MS } from '../../../src/core/backups/retention/tiers';
+import { type ClusterState } from '../../../src/core/model/state';
 import {
   addNote,
   clusterFile,

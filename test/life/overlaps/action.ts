@@ -1,5 +1,5 @@
 /** An operation, request or fault that can be one half of an overlap. */
-import { type OperationKind, type RequestKind } from '../../../src/core/operations/kinds';
+import { type OperationKind, type RequestKind } from '../../../src/core/model/types/operations';
 import { type Random } from '../../sim/kernel/random';
 import { document, type Life, type Wanted } from '../life';
 import { CLUSTER, type Typed } from '../place/place';

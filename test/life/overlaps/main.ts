@@ -2,7 +2,7 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { errorMessage } from '../../../src/core/errors';
+import { errorMessage } from '../../../src/core/base/errors';
 import { Random } from '../../sim/kernel/random';
 import { WritableWatch } from '../checks/writable';
 import { Difference } from '../life';

@@ -3,8 +3,8 @@
  * Each command must end with a result, and every acknowledged row must survive.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import { type OperationKind } from '../../../src/core/operations/kinds';
-import { type ClusterStatus } from '../../../src/core/status';
+import { type OperationKind } from '../../../src/core/model/types/operations';
+import { type ClusterStatus } from '../../../src/core/reporting/status';
 import { type Random } from '../../sim/kernel/random';
 import { type AcknowledgedRows } from '../checks/acknowledged';
 import { Difference, isAsynchronous, type Life } from '../life';

@@ -1,5 +1,5 @@
 /** Distributes the allowed cells of the table of conflicts over a fixed number of lives. */
-import { CONFLICTS } from '../../../src/core/operations/table';
+import { CONFLICTS } from '../../../src/core/availability/operations/table';
 import { type Background } from './action';
 import { ACTIONS, cellName, type Pair } from './overlap';
 

@@ -6,7 +6,7 @@ import {
   type HeartbeatResponse,
   type NotLeaderResponse,
   type Report,
-} from '../../../src/core/protocol';
+} from '../../../src/core/model/protocol';
 import { assignmentDigest } from '../../../src/operator/cluster/heartbeat-handler';
 import { type Operator } from '../../../src/operator/operator';
 

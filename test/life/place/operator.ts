@@ -3,10 +3,15 @@ import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { createLogger, format, transports } from 'winston';
 import { createControlServer } from '../../../src/adapters/control/server';
-import { LEADERSHIP_TIMING } from '../../../src/core/failover/leadership';
-import { specRecordName } from '../../../src/core/names';
-import { type Clock, type Store, type StoredRecord, type Swarm } from '../../../src/core/ports';
-import { type NotLeaderResponse } from '../../../src/core/protocol';
+import { LEADERSHIP_TIMING } from '../../../src/core/availability/failover/leadership';
+import { specRecordName } from '../../../src/core/base/names';
+import {
+  type Clock,
+  type Store,
+  type StoredRecord,
+  type Swarm,
+} from '../../../src/core/model/ports';
+import { type NotLeaderResponse } from '../../../src/core/model/protocol';
 import { LeaderElection } from '../../../src/operator/leadership';
 import { Operator } from '../../../src/operator/operator';
 import { MemoryStore } from '../../support/memory-store';

@@ -1,5 +1,5 @@
 /** Reads the complete contents of a server. */
-import { PREVIOUS_DATABASE_PREFIX } from '../../../src/core/dump-file/previous';
+import { PREVIOUS_DATABASE_PREFIX } from '../../../src/core/databases/dump-file/previous';
 import { type Contents, type DatabaseContents, type TableContents } from '../model/contents';
 import { FEED } from '../model/model';
 import { pad } from '../model/writes';

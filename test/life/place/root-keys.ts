@@ -1,6 +1,6 @@
 /** The root keys of a local installation. Each rotation selects the next of a few fixed keys. */
 import { computeSecretFingerprints, type ClusterSecrets } from '../../../src/adapters/keys';
-import { type KeyFingerprints } from '../../../src/core/names';
+import { type KeyFingerprints } from '../../../src/core/base/names';
 
 /** Signs the messages between the operator and the instances, until the first rotation. */
 export const CONTROL_KEY = Buffer.alloc(32, 7);

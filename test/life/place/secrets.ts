@@ -1,6 +1,6 @@
 /** The values of all Docker secrets. They follow from their names, so saved clusters need not store them. */
 import { serializeNextSecrets } from '../../../src/adapters/keys';
-import { type KeyPurpose } from '../../../src/core/names';
+import { type KeyPurpose } from '../../../src/core/base/names';
 import { EXTERNAL } from './network';
 import { findSecrets } from './root-keys';
 

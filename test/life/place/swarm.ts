@@ -9,9 +9,9 @@ import {
   type ObservedNode,
   type ObservedSwarm,
   type ObservedTask,
-} from '../../../src/core/observation';
-import { type Swarm } from '../../../src/core/ports';
-import { type DesiredService, type SwarmStep } from '../../../src/core/steps';
+} from '../../../src/core/model/observation';
+import { type Swarm } from '../../../src/core/model/ports';
+import { type DesiredService, type SwarmStep } from '../../../src/core/model/steps';
 import { Container } from './container';
 import { type Network } from './network';
 import { secretValue } from './secrets';

@@ -13,10 +13,10 @@ import {
 import { chmod, chown, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { type Report } from '../../../src/core/protocol/report';
-import { DAY_MS } from '../../../src/core/retention/tiers';
-import { dataVolumeName, archiveVolumeName } from '../../../src/core/names';
-import { type ClusterStatus } from '../../../src/core/status';
+import { type Report } from '../../../src/core/model/protocol/report';
+import { DAY_MS } from '../../../src/core/backups/retention/tiers';
+import { dataVolumeName, archiveVolumeName } from '../../../src/core/base/names';
+import { type ClusterStatus } from '../../../src/core/reporting/status';
 import { type Random } from '../../sim/kernel/random';
 import { untilClaimed } from '../checks/copies';
 import { isInWindow } from '../checks/offers';

@@ -4,8 +4,8 @@
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { errorMessage } from '../../../src/core/errors';
-import { dataVolumeName } from '../../../src/core/names';
+import { errorMessage } from '../../../src/core/base/errors';
+import { dataVolumeName } from '../../../src/core/base/names';
 import { type Random } from '../../sim/kernel/random';
 import { archiveCopy, tryRestoreCopy, untilClaimed } from '../checks/copies';
 import { windowOf } from '../checks/offers';

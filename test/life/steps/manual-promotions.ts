@@ -1,8 +1,8 @@
 /** Steps in which a standby is promoted without pgswarm. */
-import { errorMessage } from '../../../src/core/errors';
+import { errorMessage } from '../../../src/core/base/errors';
 import { compareLsn } from '../../../src/core/postgres/lsn';
-import { timelineHistoryFileName } from '../../../src/core/replication/timelines';
-import { type ClusterStatus } from '../../../src/core/status';
+import { timelineHistoryFileName } from '../../../src/core/postgres/timelines';
+import { type ClusterStatus } from '../../../src/core/reporting/status';
 import { type Random } from '../../sim/kernel/random';
 import { windowOf } from '../checks/offers';
 import { Difference, WAIT, type Life } from '../life';

@@ -2,8 +2,8 @@
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { truncateFileHash } from '../../../src/core/archive/stored-files';
-import { archiveVolumeName, dataVolumeName } from '../../../src/core/names';
+import { truncateFileHash } from '../../../src/core/backups/archive/stored-files';
+import { archiveVolumeName, dataVolumeName } from '../../../src/core/base/names';
 import { eventually } from '../../support/eventually';
 import { type Life } from '../life';
 import { CLUSTER } from '../place/place';

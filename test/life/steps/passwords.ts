@@ -1,9 +1,9 @@
 /** Rotation of the owner's password. */
 import { expect } from 'chai';
-import { stateRecordName } from '../../../src/core/names';
-import { type ClusterState } from '../../../src/core/state';
+import { stateRecordName } from '../../../src/core/base/names';
+import { type ClusterState } from '../../../src/core/model/state';
 import { deriveRolePassword } from '../../../src/adapters/keys';
-import { loginName } from '../../../src/core/postgres/logins';
+import { loginName } from '../../../src/core/databases/logins';
 import { eventually } from '../../support/eventually';
 import { OWNER } from '../checks/owner-login';
 import { Difference, type Life } from '../life';

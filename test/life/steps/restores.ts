@@ -1,6 +1,6 @@
 /** Steps that restore the cluster in place to a recorded recovery target. */
-import { stateRecordName } from '../../../src/core/names';
-import { type ClusterState } from '../../../src/core/state';
+import { stateRecordName } from '../../../src/core/base/names';
+import { type ClusterState } from '../../../src/core/model/state';
 import { type Random } from '../../sim/kernel/random';
 import { eventually } from '../../support/eventually';
 import { isWithinBackup, restoreIfOffered } from '../checks/offers';

@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { rename, rm } from 'node:fs/promises';
 import { promisify } from 'node:util';
-import { type Report } from '../../../src/core/protocol';
+import { type Report } from '../../../src/core/model/protocol';
 import { compareLsn } from '../../../src/core/postgres/lsn';
 import { claimsWritable } from '../checks/writable';
 import { Difference, WAIT, type Life } from '../life';

@@ -5,7 +5,7 @@ import { WAIT, type Life, type Wanted } from '../life';
 import { CLUSTER, SERVERS } from '../place/place';
 import { ordinarily, type Verb } from './verb';
 import { WRITING } from './writes';
-import { identityRecordName } from '../../../src/core/recovery/identity';
+import { identityRecordName } from '../../../src/core/availability/recovery-files/identity';
 import { checkInheritedPasswords } from './passwords';
 
 const anyServer = (life: Life, random: Random): string => random.pick(life.wanted.servers);

@@ -7,7 +7,7 @@ import { summarise } from '../../bench/statistics';
 import { table } from '../../bench/table';
 import { SharedDisk } from '../../e2e/shared-disk';
 import { type Deployment } from '../../e2e/deployment';
-import { errorMessage } from '../../../src/core/errors';
+import { errorMessage } from '../../../src/core/base/errors';
 import { note, step } from '../../lab/progress';
 import { LabError, waitFor } from '../../lab/shell';
 import { openLab } from '../open';

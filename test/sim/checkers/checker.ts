@@ -1,6 +1,6 @@
 /** Checks one invariant, with access to every event and to the true state of the simulation. */
-import { type Spec } from '../../../src/core/spec/spec';
-import { type ClusterState } from '../../../src/core/state';
+import { type Spec } from '../../../src/core/model/spec/spec';
+import { type ClusterState } from '../../../src/core/model/state';
 import { type WorldEvent, type ServerTruth } from '../world/journal';
 
 export interface Checker {

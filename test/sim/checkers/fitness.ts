@@ -2,7 +2,7 @@
  * S5: a server is never promoted with a different system identifier, a diverged timeline or an
  * unknown position, and a standby never streams from a different timeline history.
  */
-import { hasDelayedReplay } from '../../../src/core/replication/delayed';
+import { hasDelayedReplay } from '../../../src/core/model/delayed-standby';
 import { type WorldEvent } from '../world/journal';
 import { contains, positionText, type Branch, type Position } from '../world/wal';
 import { type Checker, type Truth } from './checker';

@@ -2,9 +2,9 @@
  * S7: decisions never rely on stale observations. A new primary is chosen only from reports that
  * were created after the role change began, regardless of when they arrived.
  */
-import { type Report } from '../../../src/core/protocol';
-import { type ClusterSnapshot } from '../../../src/core/situation';
-import { type RoleChange } from '../../../src/core/state';
+import { type Report } from '../../../src/core/model/protocol';
+import { type ClusterSnapshot } from '../../../src/core/model/situation';
+import { type RoleChange } from '../../../src/core/model/state';
 import { type WorldEvent } from '../world/journal';
 import { type Checker } from './checker';
 

@@ -4,7 +4,7 @@
  * had 30 seconds to store it.
  */
 import { lsnToBytes } from '../../../src/core/postgres/lsn';
-import { type ClusterState } from '../../../src/core/state';
+import { type ClusterState } from '../../../src/core/model/state';
 import { type WorldEvent } from '../world/journal';
 import { type Checker, type Truth } from './checker';
 

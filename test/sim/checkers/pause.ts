@@ -1,8 +1,8 @@
 /** S6: the operator takes no steps on a paused cluster, except to withdraw a broken guarantee or to release waiting commits. */
 import { isDeepStrictEqual } from 'node:util';
-import { initialSyncState } from '../../../src/core/replication/sync';
-import { type ClusterState } from '../../../src/core/state';
-import { type ReconcileStep } from '../../../src/core/steps';
+import { initialSyncState } from '../../../src/core/availability/replication/sync';
+import { type ClusterState } from '../../../src/core/model/state';
+import { type ReconcileStep } from '../../../src/core/model/steps';
 import { type WorldEvent } from '../world/journal';
 import { type Checker } from './checker';
 

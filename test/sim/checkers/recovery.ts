@@ -1,5 +1,5 @@
 /** L1: the cluster converges to its spec once all faults have ended. */
-import { isPairOnOnlyManagers } from '../../../src/core/failover/two-managers';
+import { isPairOnOnlyManagers } from '../../../src/core/availability/failover/two-managers';
 import { contains } from '../world/wal';
 import { type World } from '../world/world';
 

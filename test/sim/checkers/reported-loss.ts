@@ -1,6 +1,6 @@
 /** S9: an acknowledged commit never disappears without being reported as a known or unknown loss. */
-import { isDataLoss, getDataLossStatus } from '../../../src/core/failover/data-loss';
-import { type ClusterState } from '../../../src/core/state';
+import { isDataLoss, getDataLossStatus } from '../../../src/core/availability/failover/data-loss';
+import { type ClusterState } from '../../../src/core/model/state';
 import { type WorldEvent } from '../world/journal';
 import { contains, positionText, type Branch, type Position } from '../world/wal';
 import { type Checker } from './checker';

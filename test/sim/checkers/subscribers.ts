@@ -2,7 +2,7 @@
  * S14: a promoted standby has every change that a logical subscriber has received. The subscriber
  * is as fast as `synchronized_standby_slots` allows.
  */
-import { slotName } from '../../../src/core/names';
+import { slotName } from '../../../src/core/base/names';
 import { type WorldEvent } from '../world/journal';
 import { contains, positionText, type Position } from '../world/wal';
 import { type World } from '../world/world';

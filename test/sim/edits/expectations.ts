@@ -1,6 +1,6 @@
 /** What must hold after an edit, judged by the true state of the servers. */
-import { type RuleFinding } from '../../../src/core/decide';
-import { type ServerSpec, type Spec } from '../../../src/core/spec/spec';
+import { type RuleFinding } from '../../../src/core/reconcile/decide';
+import { type ServerSpec, type Spec } from '../../../src/core/model/spec/spec';
 import { countAwaitedStandbys } from '../checkers/recovery';
 import { type SimServer } from '../world/server';
 import { contains } from '../world/wal';

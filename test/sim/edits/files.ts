@@ -1,6 +1,6 @@
 /** Generates valid cluster files, each as an edit of an earlier one. */
 import { validateDocument } from '../../../src/adapters/files/documents';
-import { type Spec } from '../../../src/core/spec/spec';
+import { type Spec } from '../../../src/core/model/spec/spec';
 import { type Random } from '../kernel/random';
 import { FIVE_NODES } from '../large';
 import { withDirectAccess } from '../../support/documents';

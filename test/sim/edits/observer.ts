@@ -1,8 +1,8 @@
 /** Records what the operator does for an edit, and checks that the durability is not lowered (E2). */
-import { type RuleFinding } from '../../../src/core/decide';
-import { type ReconciliationPlan } from '../../../src/core/forecast';
-import { type ClusterSnapshot } from '../../../src/core/situation';
-import { type Spec } from '../../../src/core/spec/spec';
+import { type RuleFinding } from '../../../src/core/reconcile/decide';
+import { type ReconciliationPlan } from '../../../src/core/reconcile/plan/forecast';
+import { type ClusterSnapshot } from '../../../src/core/model/situation';
+import { type Spec } from '../../../src/core/model/spec/spec';
 import { type Checker } from '../checkers/checker';
 import { type WorldEvent } from '../world/journal';
 import { type World } from '../world/world';

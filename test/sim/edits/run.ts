@@ -2,9 +2,9 @@
  * Runs one pair of cluster files. The second is applied to a settled cluster, or in the middle of
  * another edit, and a node may be lost meanwhile. See docs/development/simulation.md.
  */
-import { planReconciliation } from '../../../src/core/forecast';
-import { simulateParameterChange } from '../../../src/core/spec/parameter-changes';
-import { type Spec } from '../../../src/core/spec/spec';
+import { planReconciliation } from '../../../src/core/reconcile/plan/forecast';
+import { simulateParameterChange } from '../../../src/core/databases/parameter-changes';
+import { type Spec } from '../../../src/core/model/spec/spec';
 import { Random } from '../kernel/random';
 import { isLargeSeed } from '../large';
 import { observeDecisions } from '../probe';

@@ -1,11 +1,15 @@
 /** Builds the snapshots on which the exhaustive searches run the production rules. The primary is pg1. */
-import { buildClusterView } from '../../../src/core/build-view';
-import { type PrimaryReport, type Report, type StandbyReport } from '../../../src/core/protocol';
-import { failoverRules } from '../../../src/core/rules/failover';
-import { type Rule } from '../../../src/core/rules/rule';
-import { type ClusterSnapshot, type ClusterView } from '../../../src/core/situation';
-import { type Spec } from '../../../src/core/spec/spec';
-import { type ClusterState } from '../../../src/core/state';
+import { buildClusterView } from '../../../src/core/reconcile/build-view';
+import {
+  type PrimaryReport,
+  type Report,
+  type StandbyReport,
+} from '../../../src/core/model/protocol';
+import { failoverRules } from '../../../src/core/reconcile/rules/failover';
+import { type Rule } from '../../../src/core/reconcile/rules/rule';
+import { type ClusterSnapshot, type ClusterView } from '../../../src/core/model/situation';
+import { type Spec } from '../../../src/core/model/spec/spec';
+import { type ClusterState } from '../../../src/core/model/state';
 import { running, spec, withReport } from '../../support/world';
 
 export function clusterOf(

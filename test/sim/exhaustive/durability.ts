@@ -3,15 +3,15 @@
  * soon as its applied setting allows. Standbys receive WAL late, and stop and resume streaming and
  * reporting. In every state, the primary can fail, and any set of standbys can answer the roll call.
  */
-import { type PrimaryReport, type SyncStandbySet } from '../../../src/core/protocol';
-import { renderSynchronousStandbyNames } from '../../../src/core/replication/sync';
+import { type PrimaryReport, type SyncStandbySet } from '../../../src/core/model/protocol';
+import { renderSynchronousStandbyNames } from '../../../src/core/availability/replication/sync';
 import {
   synchronousReplicationRules,
   syncOverrideRules,
-} from '../../../src/core/rules/synchronous';
-import { type ClusterSnapshot } from '../../../src/core/situation';
-import { type Spec } from '../../../src/core/spec/spec';
-import { type ClusterState } from '../../../src/core/state';
+} from '../../../src/core/reconcile/rules/synchronous';
+import { type ClusterSnapshot } from '../../../src/core/model/situation';
+import { type Spec } from '../../../src/core/model/spec/spec';
+import { type ClusterState } from '../../../src/core/model/state';
 import { withReport, withState } from '../../support/world';
 import { changesOf, clusterOf, elect, nextRecord, reportOf, withPostgres } from './cluster';
 import { memoize, subsetsOf, toggled, type Model } from './search';

@@ -2,20 +2,20 @@
  * The synchronous set with required durability. Standbys stop and resume streaming and reporting,
  * and the primary applies its assignment at any time. In every state, the primary can fail after a commit.
  */
-import { assignedLeaseContract } from '../../../src/core/failover/contract';
+import { assignedLeaseContract } from '../../../src/core/availability/failover/contract';
 import {
   type LeaseContract,
   type PrimaryReport,
   type SyncStandbySet,
-} from '../../../src/core/protocol';
-import { renderSynchronousStandbyNames } from '../../../src/core/replication/sync';
-import { leaseContractRules } from '../../../src/core/rules/contract';
+} from '../../../src/core/model/protocol';
+import { renderSynchronousStandbyNames } from '../../../src/core/availability/replication/sync';
+import { leaseContractRules } from '../../../src/core/reconcile/rules/contract';
 import {
   synchronousReplicationRules,
   syncOverrideRules,
-} from '../../../src/core/rules/synchronous';
-import { type ClusterSnapshot } from '../../../src/core/situation';
-import { type ClusterState } from '../../../src/core/state';
+} from '../../../src/core/reconcile/rules/synchronous';
+import { type ClusterSnapshot } from '../../../src/core/model/situation';
+import { type ClusterState } from '../../../src/core/model/state';
 import { spec, withReport, withState } from '../../support/world';
 import {
   changesOf,

@@ -2,11 +2,14 @@
  * The handshake that changes the lease contract. One report and one response are in flight. Each can
  * arrive late, repeatedly or never. Standbys come and go, the mode changes, and so does the leader.
  */
-import { assignedLeaseContract, maxUnreachablePeers } from '../../../src/core/failover/contract';
-import { type LeaseContract } from '../../../src/core/protocol';
-import { leaseContractRules } from '../../../src/core/rules/contract';
-import { type ClusterSnapshot } from '../../../src/core/situation';
-import { type ClusterState } from '../../../src/core/state';
+import {
+  assignedLeaseContract,
+  maxUnreachablePeers,
+} from '../../../src/core/availability/failover/contract';
+import { type LeaseContract } from '../../../src/core/model/protocol';
+import { leaseContractRules } from '../../../src/core/reconcile/rules/contract';
+import { type ClusterSnapshot } from '../../../src/core/model/situation';
+import { type ClusterState } from '../../../src/core/model/state';
 import { withReport, withSpec, withState } from '../../support/world';
 import { changesOf, clusterOf, nextRecord, viewOf, withObeys } from './cluster';
 import { memoize, toggled, type Model } from './search';

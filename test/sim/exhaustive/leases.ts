@@ -3,11 +3,11 @@
  * reaches the leader. Timers are not counted: a grant or a promise expires at any moment, but not before
  * the primary's lease that depends on it. Reports can be outdated.
  */
-import { maxUnreachablePeers } from '../../../src/core/failover/contract';
-import { answerLeaseExtensionRequest } from '../../../src/core/failover/lease-extension';
-import { failoverRules } from '../../../src/core/rules/failover';
-import { type ClusterSnapshot } from '../../../src/core/situation';
-import { type ClusterState } from '../../../src/core/state';
+import { maxUnreachablePeers } from '../../../src/core/availability/failover/contract';
+import { answerLeaseExtensionRequest } from '../../../src/core/availability/failover/lease-extension';
+import { failoverRules } from '../../../src/core/reconcile/rules/failover';
+import { type ClusterSnapshot } from '../../../src/core/model/situation';
+import { type ClusterState } from '../../../src/core/model/state';
 import { withReport, withState } from '../../support/world';
 import { changesOf, clusterOf, nextRecord, withObeys, withPostgres } from './cluster';
 import { memoize, type Model } from './search';

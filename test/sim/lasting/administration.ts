@@ -1,5 +1,5 @@
 /** What administrators and their clean-up jobs do to a Swarm. */
-import { serviceName } from '../../../src/core/names';
+import { serviceName } from '../../../src/core/base/names';
 import { CONTAINER_REMOVED, POWER_LOST, type LastingFault } from './faults';
 
 const NO_REPAIR = (): void => undefined;

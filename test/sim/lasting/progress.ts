@@ -2,15 +2,18 @@
  * L4: writes resume while the faults remain, unaided if that is safe, and otherwise after the command
  * that the status names. S15: `Ready`, `Synchronous` and `simulate` promise no more than happens.
  */
-import { buildClusterView } from '../../../src/core/build-view';
+import { buildClusterView } from '../../../src/core/reconcile/build-view';
 import { assertNoConflict } from '../../../src/cli/submit-request';
-import { evaluateConditions, type EvaluatedCondition } from '../../../src/core/conditions/verdicts';
-import { errorMessage } from '../../../src/core/errors';
-import { specRecordName } from '../../../src/core/names';
-import { type ClusterState } from '../../../src/core/state';
-import { type ConditionType } from '../../../src/core/rules/rule';
-import { resolveFailureTargets } from '../../../src/core/what-if/failure-targets';
-import { predictFailureImpact } from '../../../src/core/what-if/what-if';
+import {
+  evaluateConditions,
+  type EvaluatedCondition,
+} from '../../../src/core/reporting/conditions/verdicts';
+import { errorMessage } from '../../../src/core/base/errors';
+import { specRecordName } from '../../../src/core/base/names';
+import { type ClusterState } from '../../../src/core/model/state';
+import { type ConditionType } from '../../../src/core/reconcile/rules/rule';
+import { resolveFailureTargets } from '../../../src/core/reporting/what-if/failure-targets';
+import { predictFailureImpact } from '../../../src/core/reporting/what-if/what-if';
 import { type WorldEvent } from '../world/journal';
 import { type Postgres } from '../world/postgres';
 import { contains, type Position } from '../world/wal';

@@ -2,7 +2,7 @@
  * Runs a few steps whose faults stay in place, and checks progress before anything is healed. A step
  * follows a write of the state record, a short pause, or a pause that exceeds the longest timer.
  */
-import { type Spec } from '../../../src/core/spec/spec';
+import { type Spec } from '../../../src/core/model/spec/spec';
 import { Random } from '../kernel/random';
 import { runSeed, type Outcome, type RunOptions } from '../run';
 import { type World } from '../world/world';

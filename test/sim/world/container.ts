@@ -6,12 +6,12 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { ControlClient } from '../../../src/adapters/control/client';
 import { PeerClient } from '../../../src/adapters/control/peer-client';
 import { type Log } from '../../../src/adapters/log';
-import { PEER_PORT } from '../../../src/core/names';
+import { PEER_PORT } from '../../../src/core/base/names';
 import {
   type WalDivergence,
   type LeaseExtensionRequest,
   type VolumeTag,
-} from '../../../src/core/protocol';
+} from '../../../src/core/model/protocol';
 import { Instance } from '../../../src/instance/instance';
 import { type InstanceComponent } from '../../../src/instance/instance-component';
 import { type LocalState } from '../../../src/instance/local-state';
@@ -24,7 +24,7 @@ import { SimWatchdog } from './watchdog';
 import { SimLocalPostgres } from './local-postgres';
 import { perform } from './perform';
 import { type Data, type Postgres, type PostgresWorld } from './postgres';
-import { type VolumeLedger } from '../../../src/core/rollback/types';
+import { type VolumeLedger } from '../../../src/core/model/types/outdated-state';
 
 /** The state that survives the container. */
 export interface Volume {

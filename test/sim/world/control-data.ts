@@ -1,5 +1,5 @@
 /** Models what the instance manager can learn from a data directory without replaying its WAL. */
-import { type ControlData } from '../../../src/core/protocol';
+import { type ControlData } from '../../../src/core/model/protocol';
 import { type Data } from './postgres';
 import { lsnText, RECORD_BYTES } from './wal';
 

@@ -1,9 +1,9 @@
 /** The events and the true server state that the checkers observe. */
-import { type Decision } from '../../../src/core/decide';
-import { type Report } from '../../../src/core/protocol';
-import { type ClusterSnapshot } from '../../../src/core/situation';
-import { type SpecRecord } from '../../../src/core/spec/spec';
-import { type ClusterState } from '../../../src/core/state';
+import { type Decision } from '../../../src/core/reconcile/decide';
+import { type Report } from '../../../src/core/model/protocol';
+import { type ClusterSnapshot } from '../../../src/core/model/situation';
+import { type SpecRecord } from '../../../src/core/model/spec/spec';
+import { type ClusterState } from '../../../src/core/model/state';
 import { type Position } from './wal';
 
 export type WorldEvent =

@@ -1,16 +1,16 @@
 /** Replaces `LocalPostgres`, connecting the instance manager to the PostgreSQL model. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { OperatingError } from '../../../src/core/errors';
-import { type PostgresReport, type ServerProblem } from '../../../src/core/protocol';
-import { getStreamingSource } from '../../../src/core/postgres/settings';
+import { OperatingError } from '../../../src/core/base/errors';
+import { type PostgresReport, type ServerProblem } from '../../../src/core/model/protocol';
+import { getStreamingSource } from '../../../src/core/databases/settings';
 import {
   isAnyOverdue,
   NO_PACES,
   OVERDUE_POLL_MS,
   reportSlowStandbys,
   trackPaces,
-} from '../../../src/core/replication/slow-standbys';
-import { renderSynchronousStandbyNames } from '../../../src/core/replication/sync';
+} from '../../../src/core/availability/replication/slow-standbys';
+import { renderSynchronousStandbyNames } from '../../../src/core/availability/replication/sync';
 import { type ServerDetails } from '../../../src/adapters/postgres/observe';
 import { awaitWhileProgressing } from '../../../src/instance/postgres/checkpoint-progress';
 import {
@@ -18,8 +18,8 @@ import {
   type FencingDeadlines,
 } from '../../../src/instance/postgres/stopping';
 import { type PostgresPort } from '../../../src/instance/ports';
-import { slotName } from '../../../src/core/names';
-import { type Reason } from '../../../src/core/reasons';
+import { slotName } from '../../../src/core/base/names';
+import { type Reason } from '../../../src/core/base/reasons';
 import { type SimProcess } from '../kernel/process';
 import { controlDataOf, replayTimeline } from './control-data';
 import { type Postgres } from './postgres';

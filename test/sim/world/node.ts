@@ -1,5 +1,5 @@
 /** Simulates a Swarm node with its servers, and an operator if it is a manager. */
-import { type DesiredService } from '../../../src/core/steps';
+import { type DesiredService } from '../../../src/core/model/steps';
 import { MachineClock, SimProcess } from '../kernel/process';
 import { type Container, type Volume } from './container';
 import { TICK_MS } from './watchdog';

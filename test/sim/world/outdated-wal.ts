@@ -1,8 +1,8 @@
 /** Mirrors `instance/shared-storage/outdated-wal`. */
-import { OperatingError } from '../../../src/core/errors';
+import { OperatingError } from '../../../src/core/base/errors';
 import { type Lsn } from '../../../src/core/postgres/lsn';
 import { lagBytes } from '../../support/wal-distance';
-import { planWalPreservation } from '../../../src/core/shared-storage/outdated-copy';
+import { planWalPreservation } from '../../../src/core/swarm/storage/outdated-copy';
 import { findPrimaryTermWithIntactWal } from '../../../src/instance/rejoin/lossless';
 import { type Performer } from './perform';
 import { lineageOf, lsnText, RECORD_BYTES } from './wal';

@@ -1,11 +1,11 @@
 /** Replaces `instance/perform`, applying the instance manager's actions to the model. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { OperatingError } from '../../../src/core/errors';
-import { findForkPoint } from '../../../src/core/replication/timelines';
+import { OperatingError } from '../../../src/core/base/errors';
+import { findForkPoint } from '../../../src/core/postgres/timelines';
 import { compareLsn } from '../../../src/core/postgres/lsn';
-import { renderSynchronousStandbyNames } from '../../../src/core/replication/sync';
-import { type Reason } from '../../../src/core/reasons';
-import { type Upstream } from '../../../src/core/replication/types';
+import { renderSynchronousStandbyNames } from '../../../src/core/availability/replication/sync';
+import { type Reason } from '../../../src/core/base/reasons';
+import { type Upstream } from '../../../src/core/postgres/replication-types';
 import { type LocalState } from '../../../src/instance/local-state';
 import { type InstanceAction } from '../../../src/instance/next-action/action';
 import { PERMANENT_STREAMING_FAILURES } from '../../../src/instance/next-action/standby-actions';

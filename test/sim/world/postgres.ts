@@ -3,8 +3,8 @@
  * server, and every acknowledgement is reported to the checkers.
  */
 import { type LogicalSlotReport } from '../../../src/core/postgres/types';
-import { type SyncStandbySet } from '../../../src/core/protocol';
-import { type Upstream } from '../../../src/core/replication/types';
+import { type SyncStandbySet } from '../../../src/core/model/protocol';
+import { type Upstream } from '../../../src/core/postgres/replication-types';
 import { type Network } from '../kernel/network';
 import { type SimProcess } from '../kernel/process';
 import { type Random } from '../kernel/random';
@@ -512,7 +512,7 @@ export class Postgres {
 
   #isConfirmed({ sync, formerSync, senders }: Run, at: Position): boolean {
     // Processes reload independently, so the old and new sets can be combined (see
-    // core/replication/sync).
+    // core/availability/replication/sync).
     const rules = formerSync === undefined ? [sync] : [sync, formerSync];
     if (rules.includes(null)) return true;
     const names = new Set(rules.flatMap((rule) => rule?.names ?? []));

@@ -2,9 +2,9 @@
  * Models Swarm's Raft store as linearizable compare-and-set records. A call takes effect atomically
  * on the leader or not at all, and its response may be lost.
  */
-import { OperatingError } from '../../../src/core/errors';
-import { type StoredRecord } from '../../../src/core/ports';
-import { type Reason } from '../../../src/core/reasons';
+import { OperatingError } from '../../../src/core/base/errors';
+import { type StoredRecord } from '../../../src/core/model/ports';
+import { type Reason } from '../../../src/core/base/reasons';
 import { type Network } from '../kernel/network';
 import { type SimProcess } from '../kernel/process';
 import { type Random } from '../kernel/random';

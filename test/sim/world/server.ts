@@ -1,7 +1,7 @@
 /** Simulates one server on one node: its volume, and the containers that Swarm starts for it. */
-import { readPlacement } from '../../../src/core/membership/placement';
-import { type ObservedTask } from '../../../src/core/observation';
-import { type DesiredService } from '../../../src/core/steps';
+import { readPlacement } from '../../../src/core/swarm/servers/placement';
+import { type ObservedTask } from '../../../src/core/model/observation';
+import { type DesiredService } from '../../../src/core/model/steps';
 import { EMPTY_VOLUME_MARKERS } from '../../../src/instance/volume/volume';
 import { type SimProcess } from '../kernel/process';
 import { Container, type Volume } from './container';

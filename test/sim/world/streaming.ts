@@ -2,7 +2,7 @@
  * Models streaming replication, with a WAL receiver on the standby and a WAL sender on its
  * upstream.
  */
-import { getStreamingSource } from '../../../src/core/postgres/settings';
+import { getStreamingSource } from '../../../src/core/databases/settings';
 import { type SimProcess } from '../kernel/process';
 import { type Postgres, type PostgresWorld } from './postgres';
 import { contains, type Position } from './wal';

@@ -3,12 +3,12 @@ import {
   type ObservedNode,
   type ObservedSwarm,
   type ObservedTask,
-} from '../../../src/core/observation';
-import { type Swarm } from '../../../src/core/ports';
-import { type DesiredService, type SwarmStep } from '../../../src/core/steps';
+} from '../../../src/core/model/observation';
+import { type Swarm } from '../../../src/core/model/ports';
+import { type DesiredService, type SwarmStep } from '../../../src/core/model/steps';
 import { type SimProcess } from '../kernel/process';
 import { type Raft } from './raft';
-import { mergeUserSettings } from '../../../src/core/swarm/user-settings';
+import { mergeUserSettings } from '../../../src/core/swarm/services/user-settings';
 
 interface Service {
   readonly desired: DesiredService;

@@ -1,5 +1,5 @@
 /** Models WAL as a tree in which every promotion starts a new branch. */
-import { type TimelineHistory } from '../../../src/core/replication/timelines';
+import { type TimelineHistory } from '../../../src/core/postgres/timelines';
 import { type Lsn } from '../../../src/core/postgres/lsn';
 
 export interface Branch {

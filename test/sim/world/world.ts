@@ -1,8 +1,12 @@
 /** The simulated environment: machines, their network and their processes. */
 import { type Log } from '../../../src/adapters/log';
-import { OPERATOR_PORT, specRecordName, stateRecordName } from '../../../src/core/names';
-import { type Spec, type SpecRecord, type SyncReplicationSpec } from '../../../src/core/spec/spec';
-import { type ClusterState } from '../../../src/core/state';
+import { OPERATOR_PORT, specRecordName, stateRecordName } from '../../../src/core/base/names';
+import {
+  type Spec,
+  type SpecRecord,
+  type SyncReplicationSpec,
+} from '../../../src/core/model/spec/spec';
+import { type ClusterState } from '../../../src/core/model/state';
 import { Network } from '../kernel/network';
 import { type SimProcess } from '../kernel/process';
 import { Random } from '../kernel/random';
@@ -15,7 +19,7 @@ import { type Postgres, type PostgresWorld } from './postgres';
 import { Raft } from './raft';
 import { SimSwarm } from './swarm';
 import { placementOf, type SimServer } from './server';
-import { type DesiredService } from '../../../src/core/steps';
+import { type DesiredService } from '../../../src/core/model/steps';
 
 const NODES = ['n1', 'n2', 'n3'];
 const SERVER_CHANGES: readonly WorldEvent['kind'][] = [

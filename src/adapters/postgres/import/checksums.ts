@@ -1,8 +1,8 @@
 /** Compares the rows and definitions of an import's source and target. */
 import { createHash } from 'node:crypto';
-import { OperatingError } from '../../../core/errors';
-import { NO_EXCLUSIONS } from '../../../core/import/exclusions';
-import { type SourceTable } from '../../../core/import/source';
+import { OperatingError } from '../../../core/base/errors';
+import { NO_EXCLUSIONS } from '../../../core/migration/import/exclusions';
+import { type SourceTable } from '../../../core/migration/import/source';
 import { type SqlSession } from './session';
 import { buildChecksumSql, EXTENSION_TABLES_SQL, FINGERPRINT_SQL } from './sql';
 

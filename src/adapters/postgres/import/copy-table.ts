@@ -1,6 +1,6 @@
 /** Replaces the rows of a table in the copy with those on the source. */
 import { pipeline } from 'node:stream/promises';
-import { quoteSqlLiteral } from '../../../core/postgres/declared';
+import { quoteSqlLiteral } from '../../../core/databases/declared';
 import { buildCopyOutSql } from './checksums';
 import { type SqlSession } from './session';
 

@@ -3,8 +3,8 @@
  * overrides it, and connection limits do not apply to superusers, so connections are disallowed.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { OperatingError } from '../../../core/errors';
-import { quoteSqlIdentifier } from '../../../core/postgres/declared';
+import { OperatingError } from '../../../core/base/errors';
+import { quoteSqlIdentifier } from '../../../core/databases/declared';
 import { readSlot } from './replication';
 import { type SqlSession } from './session';
 

@@ -1,6 +1,6 @@
 /** Reads what an import needs to know about its source. Nothing is modified. */
-import { OperatingError } from '../../../core/errors';
-import { findVersionObstacle } from '../../../core/import/obstacles';
+import { OperatingError } from '../../../core/base/errors';
+import { findVersionObstacle } from '../../../core/migration/import/obstacles';
 import {
   type ExcludedObjects,
   type Exclusions,
@@ -13,8 +13,8 @@ import {
   type SourceServer,
   type SourceSetting,
   type SourceTable,
-} from '../../../core/import/source';
-import { type SourceAddress } from '../../../core/import/source-address';
+} from '../../../core/migration/import/source';
+import { type SourceAddress } from '../../../core/migration/import/source-address';
 import { type SessionFactory, type SqlSession } from './session';
 import {
   buildRolesSql,

@@ -4,9 +4,9 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DatabaseError } from 'pg';
-import { OperatingError } from '../../../core/errors';
-import { type IdentityChange } from '../../../core/import/obstacles';
-import { quoteSqlLiteral } from '../../../core/postgres/declared';
+import { OperatingError } from '../../../core/base/errors';
+import { type IdentityChange } from '../../../core/migration/import/obstacles';
+import { quoteSqlLiteral } from '../../../core/databases/declared';
 import { type SqlSession } from './session';
 
 const LOCK_NOT_AVAILABLE = '55P03';

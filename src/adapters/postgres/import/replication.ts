@@ -5,7 +5,7 @@
  */
 import { createHash, randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { OperatingError } from '../../../core/errors';
+import { OperatingError } from '../../../core/base/errors';
 import { type ComparedTable } from './checksums';
 import { revertReplicaIdentities } from './replica-identity';
 import { type SqlSession } from './session';

@@ -1,6 +1,6 @@
 /** Sequences are not replicated. The copy's marker records whether a cutover has set them. */
-import { type Exclusions } from '../../../core/import/source';
-import { quoteSqlLiteral } from '../../../core/postgres/declared';
+import { type Exclusions } from '../../../core/migration/import/source';
+import { quoteSqlLiteral } from '../../../core/databases/declared';
 import { GUARD_OWNER_FUNCTIONS_SQL } from '../owner-functions';
 import { type SqlSession } from './session';
 import { SEQUENCES_SQL } from './sql';

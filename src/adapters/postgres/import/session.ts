@@ -6,9 +6,12 @@ import { Socket } from 'node:net';
 import { type Readable, type Writable } from 'node:stream';
 import { Client, DatabaseError, type ClientConfig } from 'pg';
 import { from as copyFrom, to as copyTo } from 'pg-copy-streams';
-import { errorMessage, OperatingError } from '../../../core/errors';
-import { hasDedicatedSessions, POOLING_PROBES } from '../../../core/import/pooling';
-import { describeSourceAddress, type SourceAddress } from '../../../core/import/source-address';
+import { errorMessage, OperatingError } from '../../../core/base/errors';
+import { hasDedicatedSessions, POOLING_PROBES } from '../../../core/migration/import/pooling';
+import {
+  describeSourceAddress,
+  type SourceAddress,
+} from '../../../core/migration/import/source-address';
 import { buildSessionOptions } from '../../../core/postgres/session';
 import { COLUMN_TYPE_PARSERS } from '../column-types';
 import { type LocalPostgresAddress } from '../local-connection';

@@ -1,7 +1,7 @@
 /** Runs psql and pg_restore against the primary as a superuser. */
 import { Readable } from 'node:stream';
-import { OperatingError } from '../../../core/errors';
-import { type Reason } from '../../../core/reasons';
+import { OperatingError } from '../../../core/base/errors';
+import { type Reason } from '../../../core/base/reasons';
 
 export interface ClientCommand {
   /** A shell script. libpq's environment variables select the primary and the database. */

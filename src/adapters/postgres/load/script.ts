@@ -7,9 +7,9 @@ import {
   hasSortOrder,
   omitOptions,
   parseDatabaseOptions,
-} from '../../../core/dump-file/database-options';
-import { parseSourceVersion } from '../../../core/dump-file/source-version';
-import { SqlScanner, type ScriptPart } from '../../../core/dump-file/sql-scanner';
+} from '../../../core/databases/dump-file/database-options';
+import { parseSourceVersion } from '../../../core/databases/dump-file/source-version';
+import { SqlScanner, type ScriptPart } from '../../../core/databases/dump-file/sql-scanner';
 import {
   adaptRoleStatement,
   adaptStatement,
@@ -23,9 +23,9 @@ import {
   removeOwnership,
   type ConnectCommand,
   type DumpStatement,
-} from '../../../core/dump-file/statements';
-import { buildMarkRoleSql } from '../../../core/dump-file/new-roles';
-import { quoteSqlIdentifier } from '../../../core/postgres/declared';
+} from '../../../core/databases/dump-file/statements';
+import { buildMarkRoleSql } from '../../../core/databases/dump-file/new-roles';
+import { quoteSqlIdentifier } from '../../../core/databases/declared';
 import { buildPsqlCommand, createLoadError, runClient, type ClientRunner } from './client';
 import { RESERVED_DATABASES, type Staging } from './staging';
 

@@ -2,9 +2,12 @@
  * The steps that the loads of files and of backups share. A failure or a crash at any point leaves
  * either all of the existing databases or all of the loaded ones.
  */
-import { errorMessage } from '../../../core/errors';
-import { PREVIOUS_DATABASES_SQL, type PreviousDatabase } from '../../../core/dump-file/previous';
-import { END_TIMESCALEDB_RESTORE_SQL } from '../../../core/postgres/timescaledb';
+import { errorMessage } from '../../../core/base/errors';
+import {
+  PREVIOUS_DATABASES_SQL,
+  type PreviousDatabase,
+} from '../../../core/databases/dump-file/previous';
+import { END_TIMESCALEDB_RESTORE_SQL } from '../../../core/databases/timescaledb';
 import { IMPORT_OBJECT_PREFIX } from '../import/sql';
 import { createLoadError, queryRows, runSql, type ClientRunner } from './client';
 import { ADMIN_DATABASE, Staging, type StagingOptions } from './staging';

@@ -11,7 +11,7 @@ import {
 } from '../function-paths';
 import { buildCopiedColumnsSql } from '../outdated-objects-sql';
 import { DATABASES_SQL, SETTINGS_SQL } from '../import/sql';
-import { describeLogicalReplicationLoadBlocker } from '../../../core/backup/load';
+import { describeLogicalReplicationLoadBlocker } from '../../../core/backups/load';
 import {
   ASSIGN_OWNER_SQL,
   buildDropDatabaseSql,
@@ -21,38 +21,38 @@ import {
   STAGING_DATABASE_PREFIX,
   USER_OBJECTS_SQL,
   type DatabaseSwap,
-} from '../../../core/dump-file/sql';
+} from '../../../core/databases/dump-file/sql';
 import {
   buildCreateDatabaseStatement,
   buildDatabasePropertyStatements,
   buildSettingStatement,
-} from '../../../core/import/database-statements';
+} from '../../../core/migration/import/database-statements';
 import {
   chooseSubstituteLocale,
   completeOptions,
   isLocaleError,
   renderDatabaseOptions,
   type DatabaseOptions,
-} from '../../../core/dump-file/database-options';
+} from '../../../core/databases/dump-file/database-options';
 import {
   buildReinstatementStatements,
   buildRetirementStatements,
   PREVIOUS_DATABASE_PREFIX,
   type PreviousDatabase,
-} from '../../../core/dump-file/previous';
+} from '../../../core/databases/dump-file/previous';
 import {
   buildCloseSql,
   buildReopenSql,
   buildStillClosedCheck,
-} from '../../../core/dump-file/closing';
-import { buildMarkRoleSql } from '../../../core/dump-file/new-roles';
-import { errorMessage, OperatingError } from '../../../core/errors';
-import { type SourceDatabase, type SourceSetting } from '../../../core/import/source';
-import { quoteSqlIdentifier, quoteSqlLiteral } from '../../../core/postgres/declared';
+} from '../../../core/databases/dump-file/closing';
+import { buildMarkRoleSql } from '../../../core/databases/dump-file/new-roles';
+import { errorMessage, OperatingError } from '../../../core/base/errors';
+import { type SourceDatabase, type SourceSetting } from '../../../core/migration/import/source';
+import { quoteSqlIdentifier, quoteSqlLiteral } from '../../../core/databases/declared';
 import {
   buildRestoreModeSql,
   END_TIMESCALEDB_RESTORE_SQL,
-} from '../../../core/postgres/timescaledb';
+} from '../../../core/databases/timescaledb';
 import {
   buildJsonQuery,
   createLoadError,
@@ -62,7 +62,7 @@ import {
   runClient,
 } from './client';
 import { EVENT_TRIGGERS_SETTING_SINCE } from '../../../core/postgres/session';
-import { formatCount } from '../../../core/plural';
+import { formatCount } from '../../../core/base/plural';
 
 export interface StagingOptions {
   readonly runner: ClientRunner;

@@ -1,0 +1,60 @@
+/** Warns while the primary is running but could not be replaced, although the spec asks for that. */
+import { hasDelayedReplay } from '../../model/delayed-standby';
+import { type ClusterView } from '../../model/situation';
+import {
+  computeManagerQuorum,
+  describeManagerQuorum,
+  describeMissingOperators,
+} from '../../swarm/services/managers';
+import { evaluateFailoverCandidates } from './candidates';
+import { isFencingQuorumReachable } from './fencing-quorum';
+import { failoverPriority } from './priority';
+import { hasAutomaticFailover } from './two-managers';
+
+export function describeUnavailableFailover(view: ClusterView): string | null {
+  const obstacle = isFailoverExpected(view)
+    ? (findManagerObstacle(view) ?? findClusterObstacle(view))
+    : null;
+  return obstacle === null
+    ? null
+    : `${view.state.primary ?? ''} would not be replaced if its node failed (${obstacle}).`;
+}
+
+/** Ignores the Swarm's managers, which waiting does not change. */
+export const findTemporaryFailoverObstacle = (view: ClusterView): string | null =>
+  isFailoverExpected(view) ? findClusterObstacle(view) : null;
+
+function isFailoverExpected(view: ClusterView): boolean {
+  const { state, primary, servers } = view;
+  if (!hasAutomaticFailover(view) || primary?.asPrimary == null || state.change !== null) {
+    return false;
+  }
+  return servers.some(
+    (each) =>
+      each !== primary && !hasDelayedReplay(each.spec) && failoverPriority(each.name, view) > 0,
+  );
+}
+
+/** A Swarm with fewer than three managers has the warning `TooFewManagers` instead. */
+function findManagerObstacle({ swarm, primary }: ClusterView): string | null {
+  const [nodes, own] = [swarm?.nodes ?? [], primary?.nodeId ?? ''];
+  const quorum = computeManagerQuorum(nodes, [own]);
+  if (quorum.all < 3) return null;
+  if (!quorum.haveQuorum) return `the Swarm would have ${describeManagerQuorum(quorum)}`;
+  return describeMissingOperators(nodes, [own]);
+}
+
+function findClusterObstacle(view: ClusterView): string | null {
+  if (view.state.paused !== null) return 'the cluster is paused';
+  if (view.state.contract === null) return 'it has not confirmed the failover settings';
+  if (!isFencingQuorumReachable(view)) return 'too few standbys are reporting';
+  // A promise only delays a failover.
+  const servers = view.servers.map((each) => ({
+    ...each,
+    report: each.report && { ...each.report, promiseLeftMs: null },
+  }));
+  const { eligible, rejected } = evaluateFailoverCandidates({ ...view, servers });
+  return eligible.length > 0
+    ? null
+    : rejected.map(({ server, because }) => `${server}: ${because}`).join('; ');
+}

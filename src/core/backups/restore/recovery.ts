@@ -1,0 +1,374 @@
+/** Classifies the outcome of a recovery and explains it to the user. */
+import { containsSegment, filterSegmentsFrom } from '../archive/inventory';
+import { type SegmentInventory } from '../../model/types/archive';
+import {
+  formatSegmentName,
+  parseWalSegmentName,
+  segmentNumberBeforeLsn,
+  type WalSegment,
+} from '../archive/wal-files';
+import { filterSegmentsByTimelineHistory } from '../archive/lineage-segments';
+import { type Lsn } from '../../postgres/lsn';
+import {
+  byTimelineThenLsn,
+  comparePositions,
+  type Position,
+  positionAt,
+} from '../../postgres/position';
+import { findTimelineHistory, type TimelineHistoryFiles } from '../../postgres/timelines';
+import { formatAcceptDataLossHint } from './later-wal';
+import { describeCorruptWal } from './lost-wal';
+import { postgresTimestampToIso, type RecoveryLog } from './recovery-log';
+import { type ExpectedReplayEnd } from './replay-range';
+import { describeRecoveryTarget } from './target';
+import {
+  type RecoveredPosition,
+  type RecoveryProblem,
+  type RestorePoint,
+  type RestoreTarget,
+} from '../../model/types/restore';
+
+/** The server's state after recovery. `failed` means that it has exited and cannot be queried. */
+export type RecoveryEndState = 'paused' | 'promoted' | 'shut down' | 'failed';
+
+export interface RecoveryResult {
+  readonly end: RecoveryEndState;
+  readonly restoredTo: RecoveredPosition;
+  /** A summary for the user, on success or failure. */
+  readonly message: string;
+  /**
+   * The problem, or null if the target was reached. There can be a problem even if PostgreSQL
+   * started successfully, because recovery to `latest` silently stops at a gap in the WAL.
+   */
+  readonly problem: RecoveryProblem | null;
+}
+
+/** The data collected after recovery has finished, which is used to determine the outcome. */
+export interface RecoveryObservation {
+  readonly end: 'paused' | 'promoted' | 'exited';
+  readonly log: RecoveryLog;
+  readonly target: RestoreTarget;
+  /**
+   * The replay position reported by the server. Its fields are null if the server was never
+   * queried.
+   */
+  readonly replayed: RecoveredPosition;
+  readonly expected: ExpectedReplayEnd;
+  readonly segmentBytes: number;
+  readonly histories?: TimelineHistoryFiles;
+  /** Archived segments that were not supplied to recovery because they failed verification. */
+  readonly damaged?: SegmentInventory;
+}
+
+/**
+ * Gives the verdict on every kind of restore. The position decides, because PostgreSQL treats the first
+ * unreadable record as the end of the WAL and reports success. The log only explains a failure.
+ */
+export function evaluateRecovery(observation: RecoveryObservation): RecoveryResult {
+  const { log, replayed, target, expected } = observation;
+  // The server was given only the WAL of the expected timeline's history.
+  const positions = [replayed.lsn, log.redoDoneLsn, log.progressLsn].flatMap((lsn) =>
+    lsn === null ? [] : [positionAt(expected, lsn)],
+  );
+  const restoredTo = {
+    lsn: positions.toSorted(byTimelineThenLsn).at(-1)?.lsn ?? null,
+    at: log.lastTransactionAt ?? replayed.at,
+    timeline: replayed.timeline,
+  };
+  const end = endOf(observation);
+  const problem = problemOf(observation, restoredTo);
+  const done = `restored to ${describeRecoveryTarget(target)}${describePosition(restoredTo)}`;
+  return { end, restoredTo, message: problem?.message ?? done, problem };
+}
+
+/**
+ * Rejects a target time that is earlier than the start time in `backup_label`. PostgreSQL does not
+ * detect this case: it stops at the first replayed commit after the target and reports success,
+ * even though the backup already contains later commits.
+ */
+export function rejectTargetBeforeBackup(
+  target: RestoreTarget,
+  label: string,
+): RecoveryResult | null {
+  const startedAt = postgresTimestampToIso(/^START TIME: (.+)$/m.exec(label)?.[1] ?? '');
+  if (target.point.kind !== 'time' || startedAt === null) return null;
+  if (Date.parse(target.point.time) >= Date.parse(startedAt)) return null;
+  const problem = tooEarly(target);
+  const restoredTo = { lsn: null, at: null, timeline: null };
+  return { end: 'failed', restoredTo, message: problem.message, problem };
+}
+
+function endOf({ end, log }: RecoveryObservation): RecoveryEndState {
+  if (end !== 'exited') return end;
+  return log.isShutDownAtTarget ? 'shut down' : 'failed';
+}
+
+function problemOf(
+  observation: RecoveryObservation,
+  restoredTo: RecoveredPosition,
+): RecoveryProblem | null {
+  const { end, log, target } = observation;
+  if (end === 'exited') return log.isShutDownAtTarget ? null : failureOf(observation, restoredTo);
+  // PostgreSQL also pauses recovery if a parameter such as `max_connections` is too low for hot
+  // standby.
+  if (end === 'paused' && log.stop === null) return tooLow(log);
+  // PostgreSQL itself compares the position with these targets.
+  if (target.point.kind === 'lsn' || target.point.kind === 'immediate') return null;
+  return detectPrematureEnd(observation, restoredTo) ?? detectOvershoot(observation, restoredTo);
+}
+
+// ── failures ─────────────────────────────────────────────────────────────────────────────────
+
+interface KnownFailure {
+  readonly pattern: RegExp;
+  readonly problem: (
+    observation: RecoveryObservation,
+    restoredTo: RecoveredPosition,
+  ) => RecoveryProblem;
+}
+
+export const TARGET_NOT_REACHED = /recovery ended before configured recovery target was reached/;
+
+const FAILURES: readonly KnownFailure[] = [
+  {
+    pattern: TARGET_NOT_REACHED,
+    problem: (observation, restoredTo) =>
+      detectPrematureEnd(observation, restoredTo) ?? notReached(observation, restoredTo),
+  },
+  {
+    pattern: /requested recovery stop point is before consistent recovery point/,
+    problem: ({ target }) => tooEarly(target),
+  },
+  {
+    pattern: /WAL ends before (end of online backup|consistent recovery point)/,
+    problem: (observation, restoredTo) => {
+      const what = 'WAL written during the backup';
+      return (
+        damagedWalProblem(observation, restoredTo) ??
+        missingWalProblem(observation, restoredTo, what)
+      );
+    },
+  },
+  {
+    pattern:
+      /could not locate (a valid|required|the) ?checkpoint record|could not find redo location/,
+    problem: (observation, restoredTo) =>
+      damagedWalProblem(observation, restoredTo) ??
+      missingWalProblem(observation, restoredTo, 'WAL at the start of the backup'),
+  },
+  {
+    pattern: /could not restore file "([^"]+)" from archive/,
+    problem: ({ log }) => ({
+      reason: 'ArchiveUnavailable',
+      message:
+        `recovery was aborted because the archive was unavailable: ${log.failure ?? ''}` +
+        `${log.restoreCommandOutput === null ? '' : `; ${log.restoreCommandOutput}`}. No data was lost; retry the restore`,
+    }),
+  },
+  {
+    pattern: /archive file "[^"]*" has wrong size/,
+    problem: (observation, restoredTo) =>
+      damagedWalProblem(observation, restoredTo) ?? genericFailure(observation),
+  },
+  {
+    pattern:
+      /recovery target timeline \d+ does not exist|requested timeline \d+ (is not a child|does not contain)/,
+    problem: ({ log }) => ({
+      reason: 'TimelineUnreachable',
+      message:
+        `could not reach the target timeline from this backup: ${log.failure ?? ''}. ` +
+        'Use a backup from before the timelines diverged, or choose a different timeline',
+    }),
+  },
+  { pattern: /insufficient parameter settings/, problem: ({ log }) => tooLow(log) },
+];
+
+function failureOf(
+  observation: RecoveryObservation,
+  restoredTo: RecoveredPosition,
+): RecoveryProblem {
+  const failureText = observation.log.failure ?? '';
+  const known = FAILURES.find(({ pattern }) => pattern.test(failureText));
+  return known?.problem(observation, restoredTo) ?? genericFailure(observation);
+}
+
+const genericFailure = ({ log }: RecoveryObservation): RecoveryProblem => ({
+  reason: 'RecoveryFailed',
+  message: `recovery failed: ${log.failure ?? 'PostgreSQL exited without an error message'}`,
+});
+
+const bytesBeyond = (expected: Position, lsn: Lsn | null): number =>
+  comparePositions(lsn === null ? null : positionAt(expected, lsn), expected, {
+    diverged: -Infinity,
+    unknown: -Infinity,
+  });
+
+function detectPrematureEnd(
+  observation: RecoveryObservation,
+  restoredTo: RecoveredPosition,
+): RecoveryProblem | null {
+  const { log, target, expected, segmentBytes, end } = observation;
+  const { lsn } = restoredTo;
+  if (bytesBeyond(expected, lsn) >= 0) return null;
+  const lacksSegment =
+    lsn !== null &&
+    segmentNumberBeforeLsn(lsn, segmentBytes) < segmentNumberBeforeLsn(expected.lsn, segmentBytes);
+  const problem =
+    damagedWalProblem(observation, restoredTo) ??
+    (lacksSegment && log.stop === null && log.lastRestored !== null
+      ? missingWalProblem(observation, restoredTo)
+      : null) ??
+    // A server that has exited reports only the start of its last record.
+    (end === 'exited' && !lacksSegment ? null : endedEarly(observation, restoredTo));
+  if (problem === null || lsn === null) return problem;
+  const hint = formatAcceptDataLossHint(
+    { lsn: log.redoDoneLsn ?? lsn, timeline: target.timeline },
+    log.redoDoneLsn === null,
+  );
+  return { ...problem, message: `${problem.message}. ${hint}` };
+}
+
+function endedEarly(
+  { expected, damaged = [], segmentBytes }: RecoveryObservation,
+  { lsn }: RecoveredPosition,
+): RecoveryProblem {
+  const later = filterSegmentsFrom(
+    damaged,
+    segmentNumberBeforeLsn(lsn ?? expected.lsn, segmentBytes),
+  );
+  return {
+    reason: later.length > 0 ? 'WalDamaged' : 'RestoreIncomplete',
+    message: `could not replay all WAL: replay ended at ${lsn ?? 'an unknown position'}, but should have reached ${expected.lsn}${describeCorruptWal(later, segmentBytes)}`,
+  };
+}
+
+function detectOvershoot(
+  { expected }: RecoveryObservation,
+  { lsn }: RecoveredPosition,
+): RecoveryProblem | null {
+  if (!expected.isExact || lsn === null || bytesBeyond(expected, lsn) === 0) return null;
+  const message = `replay continued to ${lsn}, but should have ended at ${expected.lsn}. Specify that LSN as an exclusive recovery target`;
+  return { reason: 'TargetNotReached', message };
+}
+
+function damagedWalProblem(
+  { log }: RecoveryObservation,
+  restoredTo: RecoveredPosition,
+): RecoveryProblem | null {
+  if (log.damage === null) return null;
+  const file = log.lastRestored === null ? '' : ` in ${log.lastRestored}`;
+  return {
+    reason: 'WalDamaged',
+    message:
+      `could not read WAL${file}: ${log.damage}. Recovery ${describeProgress(restoredTo)}. ` +
+      'Choose a recovery target before the damaged record, or replace the file with an intact copy',
+  };
+}
+
+/**
+ * Returns the next segment that recovery needed. It may be on a later timeline than the last
+ * segment read.
+ */
+function nextNeeded(
+  observation: RecoveryObservation,
+  { lsn }: RecoveredPosition,
+): WalSegment | null {
+  const { log, target, segmentBytes, histories = {} } = observation;
+  const last = parseWalSegmentName(log.lastRestored ?? '', segmentBytes);
+  const lineage =
+    typeof target.timeline === 'number' ? findTimelineHistory(target.timeline, histories) : null;
+  if (lineage === null) return last === null ? null : { ...last, number: last.number + 1 };
+  const lineageSegments = filterSegmentsByTimelineHistory(lineage, segmentBytes);
+  if (last !== null) return firstFrom(lineageSegments, last.number + 1);
+  // Recovery read only the WAL included in the backup, which means that the backup's last segment
+  // could not be restored from the archive.
+  return lsn === null
+    ? null
+    : firstFrom(lineageSegments, segmentNumberBeforeLsn(lsn, segmentBytes));
+}
+
+function firstFrom(lineageSegments: SegmentInventory, number: number): WalSegment | null {
+  const [range] = filterSegmentsFrom(lineageSegments, number);
+  return range === undefined ? null : { timeline: range.timeline, number: range.from };
+}
+
+function missingWalProblem(
+  observation: RecoveryObservation,
+  restoredTo: RecoveredPosition,
+  what = 'WAL before the target',
+): RecoveryProblem {
+  const next = nextNeeded(observation, restoredTo);
+  const name = next === null ? '' : formatSegmentName(next, observation.segmentBytes);
+  if (next !== null && containsSegment(observation.damaged ?? [], next)) {
+    return {
+      reason: 'WalDamaged',
+      message:
+        `could not replay ${what}: archived file ${name} is damaged. Recovery ${describeProgress(restoredTo)}. ` +
+        'Restore from another copy of the archive, or choose an earlier target',
+    };
+  }
+  const file = next === null ? '' : `; the next required file is ${name}`;
+  return {
+    reason: 'WalMissing',
+    message:
+      `${what} is missing from the archive${file}. Recovery ${describeProgress(restoredTo)}. ` +
+      'Supply the missing file, choose an earlier target, or use a different backup',
+  };
+}
+
+function notReached(
+  { target }: RecoveryObservation,
+  restoredTo: RecoveredPosition,
+): RecoveryProblem {
+  return {
+    reason: 'TargetNotReached',
+    message:
+      `the WAL ended before the recovery target (${describeRecoveryTarget(target)}) was reached. ` +
+      `Recovery ${describeProgress(restoredTo)}. ${adviceFor(target.point, restoredTo)}`,
+  };
+}
+
+function adviceFor(point: RestorePoint, { at }: RecoveredPosition): string {
+  switch (point.kind) {
+    case 'time':
+      return `Choose ${at === null ? '' : `a time up to ${at}, or `}the target "latest"`;
+    case 'xid':
+      return 'The transaction either has not completed, or completed before the backup. In the latter case, use an earlier backup';
+    case 'name':
+      return 'Check the restore point name. If the restore point is older than the backup, use an earlier backup';
+    case 'lsn':
+    case 'immediate':
+    case 'latest':
+      return 'Choose an earlier recovery target, or use "latest"';
+  }
+}
+
+const tooEarly = (target: RestoreTarget): RecoveryProblem => ({
+  reason: 'TargetTooEarly',
+  message:
+    `the recovery target (${describeRecoveryTarget(target)}) is before the end of the backup, so the data ` +
+    'would be inconsistent. Use an earlier backup or a later target',
+});
+
+function tooLow({ tooLow: settings }: RecoveryLog): RecoveryProblem {
+  const list = Object.entries(settings).map(([name, value]) => `${name} = ${value}`);
+  return {
+    reason: 'ParameterTooLow',
+    message: `recovery requires these parameters to be at least as high as on the original primary: ${list.join(', ')}`,
+  };
+}
+
+// ── messages ─────────────────────────────────────────────────────────────────────────────────
+
+const describeProgress = ({ lsn, at }: RecoveredPosition): string =>
+  lsn === null
+    ? 'replayed no WAL'
+    : `reached LSN ${lsn}${at === null ? '' : ` (last transaction at ${at})`}`;
+
+const describePosition = ({ lsn, at }: RecoveredPosition): string => {
+  const parts = [
+    ...(lsn === null ? [] : [`LSN ${lsn}`]),
+    ...(at === null ? [] : [`last transaction at ${at}`]),
+  ];
+  return parts.length === 0 ? '' : ` (${parts.join(', ')})`;
+};

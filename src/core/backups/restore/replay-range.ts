@@ -1,0 +1,103 @@
+/** Determines which WAL segments are supplied to recovery, and where replay is expected to end. */
+import { segmentRangeEndLsn, type ArchiveContents } from '../archive/backups';
+import { type RestorableArchive } from '../archive/choose-backup';
+import {
+  createSegmentInventory,
+  filterSegmentsFrom,
+  intersectSegmentInventories,
+  mergeSegmentInventories,
+  subtractSegmentInventory,
+} from '../archive/inventory';
+import { filterSegmentsByTimelineHistory } from '../archive/lineage-segments';
+import { type SegmentInventory } from '../../model/types/archive';
+import { segmentNumberBeforeLsn } from '../archive/wal-files';
+import { advanceLsn, locateLsn, type Lsn, offsetInSegment } from '../../postgres/lsn';
+import { along, byTimelineThenLsn, positionAt } from '../../postgres/position';
+import { WAL_LONG_PAGE_HEADER, WAL_PAGE_BYTES, WAL_PAGE_HEADER } from '../../postgres/wal-layout';
+import { type TimelineHistory } from '../../postgres/timelines';
+import { type WalPosition } from '../../postgres/replication-types';
+import { type SelectedBackup } from './later-wal';
+import { type RestoreTarget } from '../../model/types/restore';
+
+/** The WAL that a recovery may read. Later WAL is withheld, so that replay ends where it was planned. */
+export interface ReplayRange {
+  /** The timeline whose history the segments follow. */
+  readonly timeline: number;
+  readonly segmentBytes: number;
+  /** Each segment number appears on only one timeline. */
+  readonly segments: SegmentInventory;
+  readonly endLsn: Lsn;
+}
+
+/** The end of the last record that a recovery must replay, as read from the WAL beforehand. */
+export interface ExpectedReplayEnd extends WalPosition {
+  /** False if replay may continue, for example in WAL that only the backup includes. */
+  readonly isExact: boolean;
+}
+
+export function computeWalReplayRange(
+  { point }: RestoreTarget,
+  choice: SelectedBackup,
+  archive: RestorableArchive,
+): ReplayRange {
+  const {
+    backup,
+    segments: all,
+    replayRange: { missingSegments },
+  } = choice;
+  const { partialSegmentEnds = [], segmentBytes } = archive;
+  // Withhold open segments that end before the backup does. PostgreSQL prefers an archived segment
+  // to the backup's own copy, even if the backup's copy contains more WAL.
+  const shorter = partialSegmentEnds
+    .filter(
+      (end) =>
+        byTimelineThenLsn(positionAt(choice, end.lsn), positionAt(choice, backup.stopLsn)) < 0,
+    )
+    .map(({ timeline, lsn }) => ({ timeline, number: segmentNumberBeforeLsn(lsn, segmentBytes) }));
+  // A target LSN precedes any gap, so the WAL after the gap is not needed.
+  const afterGap =
+    missingSegments !== null && point.kind === 'lsn'
+      ? filterSegmentsFrom(all, missingSegments.to + 1)
+      : [];
+  const segments = subtractSegmentInventory(
+    all,
+    mergeSegmentInventories(createSegmentInventory(shorter), afterGap),
+  );
+  const last = segments.at(-1);
+  const endLsn = along(choice).furthest(
+    backup.stopLsn,
+    last === undefined ? null : segmentRangeEndLsn(last, archive),
+  );
+  return { timeline: choice.timeline, segmentBytes, segments, endLsn };
+}
+
+/** The number of bytes of a segment that lie within the range. */
+export const bytesInReplayRange = ({ endLsn, segmentBytes }: ReplayRange, number: number): number =>
+  Math.min(segmentBytes, Math.max(0, offsetInSegment(endLsn, number, segmentBytes)));
+
+/** Returns the end of the record that precedes the one at `lsn`. A page header can lie between them. */
+export function previousRecordEndLsn(lsn: Lsn, segmentBytes: number): Lsn {
+  const { offset } = locateLsn(lsn, segmentBytes);
+  const header = offset < WAL_PAGE_BYTES ? WAL_LONG_PAGE_HEADER : WAL_PAGE_HEADER;
+  const inPage = offset % WAL_PAGE_BYTES;
+  return inPage <= header.bytes ? advanceLsn(lsn, -inPage) : lsn;
+}
+
+/** All archived WAL along a timeline history. There may be gaps. */
+export function listTimelineWal(
+  lineage: TimelineHistory,
+  contents: Omit<ArchiveContents, 'backups'>,
+): ReplayRange {
+  const { segmentBytes, inventory } = contents;
+  const segments = intersectSegmentInventories(
+    filterSegmentsByTimelineHistory(lineage, segmentBytes),
+    inventory,
+  );
+  const last = segments.at(-1);
+  return {
+    timeline: lineage.timeline,
+    segmentBytes,
+    segments,
+    endLsn: last ? segmentRangeEndLsn(last, contents) : '0/0',
+  };
+}

@@ -1,0 +1,201 @@
+/** Rules that report on the declared roles, databases, publications and subscriptions. */
+import { PROTOCOL_0_2_0, PROTOCOL_0_3_0, type Report } from '../../model/protocol';
+import { quoteSqlIdentifier } from '../../databases/declared';
+import {
+  describeMissingDatabase,
+  summarizeMissingDatabase,
+} from '../../databases/declared-messages';
+import { type MissingDatabase } from '../../postgres/types';
+import { formatResyncHint } from '../../databases/subscriptions';
+import {
+  findSubscriptionDataLoss,
+  type Subscription,
+} from '../../availability/replication/lost-changes';
+import { type ClusterView } from '../../model/situation';
+import { type ClusterState, type DataLoss } from '../../model/state';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { formatNameList } from '../../postgres/contents';
+
+interface Difference {
+  readonly reason: 'BeingMade' | 'ServersTooOld' | 'StatementRefused';
+  readonly sentence: string;
+}
+
+function findUnsupportedFields(
+  { roles = [] }: ClusterView['spec'],
+  protocol: number,
+): string | null {
+  if (protocol < PROTOCOL_0_2_0) return '`spec.roles` and `spec.databases`';
+  const isUsed = roles.some(
+    ({ name, attributes }) => attributes !== undefined || name === 'postgres',
+  );
+  return isUsed && protocol < PROTOCOL_0_3_0
+    ? '`roles[].attributes` and `postgres.networkSuperuser`'
+    : null;
+}
+
+/** Even without lists, inherited data must be checked, and locking the last role can fail. */
+const isResultRequired = (
+  { roles, databases, bootstrap }: ClusterView['spec'],
+  { declared }: Report,
+): boolean =>
+  (roles ?? databases) !== undefined ||
+  (declared !== undefined && (bootstrap !== undefined || declared.problem !== null));
+
+function findDifference({ spec, primary }: ClusterView): Difference | null {
+  const report = primary?.report ?? null;
+  if (report === null || report.postgres.state !== 'primary') return null;
+  if (!isResultRequired(spec, report)) return null;
+  const name = primary?.name ?? '';
+  const unsupported = findUnsupportedFields(spec, report.protocol ?? 1);
+  if (unsupported !== null) {
+    const sentence = `${name} runs an earlier version of pgswarm that does not support ${unsupported}; run: pgswarm upgrade ${spec.cluster}`;
+    return { reason: 'ServersTooOld', sentence };
+  }
+  const { isDone = false, problem = null } = report.declared ?? {};
+  if (!isDone) {
+    return { reason: 'BeingMade', sentence: `${name} is reconciling roles and databases` };
+  }
+  return problem === null
+    ? null
+    : { reason: 'StatementRefused', sentence: `reconciliation failed on ${name}: ${problem}` };
+}
+
+interface LogicalDifference {
+  readonly reason:
+    | 'BeingMade'
+    | 'ServersTooOld'
+    | 'StatementRefused'
+    | 'ReplicaIdentityMissing'
+    | 'SubscriptionStandsStill'
+    | 'SubscriptionLacksChanges';
+  readonly sentence: string;
+}
+
+function findLogicalDifference({ spec, state, primary }: ClusterView): LogicalDifference | null {
+  const report = primary?.report ?? null;
+  if (report === null || report.postgres.state !== 'primary') return null;
+  const { publications = [], subscriptions = [], roles = [] } = spec;
+  const isWanted = publications.length + (state.isHeldCopy === true ? 0 : subscriptions.length) > 0;
+  const isKnown = (report.protocol ?? 1) >= PROTOCOL_0_2_0;
+  const name = primary?.name ?? '';
+  if (!isKnown && (isWanted || roles.some(({ replication }) => replication === true))) {
+    const sentence = `${name} runs an earlier version of pgswarm that does not support \`spec.publications\` and \`spec.subscriptions\`; run: pgswarm upgrade ${spec.cluster}`;
+    return { reason: 'ServersTooOld', sentence };
+  }
+  if (isWanted && report.logical?.isDone !== true) {
+    const sentence = `${name} is reconciling publications and subscriptions`;
+    return { reason: 'BeingMade', sentence };
+  }
+  return report.logical === undefined ? null : findReplicationProblem(name, report.logical, state);
+}
+
+function findReplicationProblem(
+  server: string,
+  { problem, subscriptions, withoutIdentity }: NonNullable<Report['logical']>,
+  { losses }: ClusterState,
+): LogicalDifference | null {
+  const stalled = subscriptions.flatMap((each) =>
+    each.problem === null ? [] : [`subscription ${each.name} is stalled: ${each.problem}`],
+  );
+  if (stalled.length > 0) {
+    return { reason: 'SubscriptionStandsStill', sentence: stalled.join('; ') };
+  }
+  const lacking = subscriptions.flatMap((each) => {
+    const loss = findSubscriptionDataLoss(losses, each);
+    return loss === null ? [] : [describeMissingChanges(each, loss)];
+  });
+  if (lacking.length > 0) {
+    return { reason: 'SubscriptionLacksChanges', sentence: lacking.join('; ') };
+  }
+  if (problem === null && withoutIdentity !== undefined && withoutIdentity.count > 0) {
+    const sentence = `UPDATE or DELETE fails on published tables without a replica identity: ${formatNameList(withoutIdentity)}. Add a primary key, or run ALTER TABLE … REPLICA IDENTITY FULL`;
+    return { reason: 'ReplicaIdentityMissing', sentence };
+  }
+  return problem === null
+    ? null
+    : { reason: 'StatementRefused', sentence: `reconciliation failed on ${server}: ${problem}` };
+}
+
+function describeMissingChanges(
+  { name, database }: Subscription,
+  { at, server, measured }: DataLoss,
+): string {
+  const subscription = `SUBSCRIPTION ${quoteSqlIdentifier(name)}`;
+  const resyncHint = formatResyncHint(`DROP ${subscription}`);
+  const cause =
+    measured === null
+      ? `changes that ${server} had acknowledged to the publisher may have been lost at ${at}. This cannot be verified until ${server} rejoins the cluster`
+      : `changes that ${server} had acknowledged to the publisher were lost at ${at}`;
+  return `subscription ${name} may be missing changes: ${cause}. To resynchronize it, connect to database ${database}, run \`ALTER ${subscription} DISABLE\`, ${resyncHint}`;
+}
+
+/**
+ * The state record applies until a primary has checked the databases of the current spec. Only that
+ * primary knows whether a drop is still the latest.
+ */
+function listMissingDatabases({ spec, state, primary }: ClusterView): readonly MissingDatabase[] {
+  const report = primary?.asPrimary == null ? undefined : primary.report?.declared;
+  const recorded = state.missingDatabases?.map(({ dropLsn: _, ...database }) => database);
+  const missingDatabases = (report?.isDone === true ? report.missingDatabases : recorded) ?? [];
+  const declared = [spec.postgres.database, ...(spec.databases ?? []).map(({ name }) => name)];
+  return missingDatabases.filter(({ name }) => declared.includes(name));
+}
+
+function describeMissingDatabaseChange(view: ClusterView): string | null {
+  const [before, after] = [view.state.missingDatabases ?? [], listMissingDatabases(view)];
+  const only = (these: typeof after, others: typeof after): typeof after =>
+    these.filter(({ name }) => others.every((other) => other.name !== name));
+  const changes = [
+    ...only(before, after).map(
+      ({ name }) => `database ${name} exists again or is no longer declared`,
+    ),
+    ...only(after, before).map(summarizeMissingDatabase),
+  ];
+  return changes.length === 0 ? null : changes.join('; ');
+}
+
+export const databaseRules: readonly Rule[] = [
+  rule<readonly MissingDatabase[]>({
+    id: 'databases-missing',
+    section: 'servers',
+    about: 'A declared database was dropped, or the restored or imported data lacks it.',
+    when: (view) => {
+      const missing = listMissingDatabases(view);
+      return missing.length === 0 ? null : missing;
+    },
+    because: (missing, { spec }) =>
+      missing.map((each) => describeMissingDatabase(each, spec)).join('; '),
+    condition: { type: 'DatabasesReady', reason: 'DatabaseNotFound' },
+  }),
+  rule<string>({
+    id: 'databases-record',
+    section: 'servers',
+    about: 'Records that a declared database is missing, or is no longer missing.',
+    when: describeMissingDatabaseChange,
+    because: (message) => message,
+    steps: (message, view) => {
+      const { missingDatabases: _, ...state } = view.state;
+      const missingDatabases = listMissingDatabases(view);
+      const next = missingDatabases.length === 0 ? state : { ...state, missingDatabases };
+      return buildStateUpdateSteps(next, { summary: 'record the missing databases', message });
+    },
+  }),
+  rule<Difference>({
+    id: 'databases-differ',
+    section: 'servers',
+    about: 'A role, database or extension does not match the spec.',
+    when: findDifference,
+    because: ({ sentence }) => sentence,
+    condition: ({ reason }) => ({ type: 'DatabasesReady', reason }),
+  }),
+  rule<LogicalDifference>({
+    id: 'replication-of-tables',
+    section: 'servers',
+    about:
+      'A publication or subscription does not match the spec, or changes are not being replicated.',
+    when: findLogicalDifference,
+    because: ({ sentence }) => sentence,
+    condition: ({ reason }) => ({ type: 'DatabasesReady', reason }),
+  }),
+];

@@ -1,0 +1,41 @@
+/** Rules that report stalled or failing data disks. */
+import { findDiskFailoverBlocker } from '../../availability/failover/disk-failure';
+import { describeDiskFault, findDiskFault } from '../../swarm/servers/disk-health';
+import { type ServerView } from '../../model/situation';
+import { rule, type Rule } from './rule';
+
+export const diskHealthRules: readonly Rule[] = [
+  rule<string>({
+    id: 'primary-disk-fault',
+    section: 'servers',
+    about:
+      'The primary cannot commit because its data disk is hung or returning errors, and a failover has not started.',
+    when: (view) => {
+      const { primary, state } = view;
+      const fault = findDiskFault(primary);
+      if (primary === null || fault === null || state.change?.phase === 'electing') return null;
+      return [describeDiskFault(primary), findDiskFailoverBlocker(view, fault)]
+        .filter((part) => part !== null)
+        .join('; ');
+    },
+    because: (message) => message,
+    condition: { type: 'Ready', reason: 'WritesBlocked' },
+  }),
+  rule<readonly ServerView[]>({
+    id: 'data-disk-fault',
+    section: 'servers',
+    about:
+      "A server's data disk is hung or returning errors. The server cannot be promoted until the disk recovers.",
+    when: ({ servers }) => {
+      const found = servers.filter((server) => findDiskFault(server) !== null);
+      return found.length === 0 ? null : found;
+    },
+    because: (found) => found.map(describeDiskFault).join('; '),
+    condition: (found) => ({
+      type: 'DataVolume',
+      reason: found.some((server) => findDiskFault(server)?.state === 'failing')
+        ? 'DiskFailing'
+        : 'DiskStalled',
+    }),
+  }),
+];

@@ -1,0 +1,57 @@
+/**
+ * Rules that store failover eligibility data in the state record. This lets the next operator
+ * leader reject a lagging standby even if it never hears from the primary. The rules record no
+ * events, to avoid displacing more important ones from the history.
+ */
+import {
+  findPrimaryPositionToStore,
+  STORE_PRIMARY_LSN_RULE_ID,
+} from '../../availability/failover/primary-position';
+import { type PrimaryPosition } from '../../model/state';
+import { findSynchronizedSlotsToStore } from '../../availability/replication/subscribers';
+import { type ClusterView } from '../../model/situation';
+import { recordSynchronizedSlots, recordPrimaryPosition } from '../transitions/eligibility';
+import { rule, type Rule } from './rule';
+
+/**
+ * Whether failover eligibility data may be stored now. This is also allowed in the first phase of a
+ * switchover, when the primary still accepts writes.
+ */
+const canStore = ({ state: { paused, change } }: ClusterView): boolean =>
+  paused === null && (change === null || change.phase === 'checkpointing');
+
+export const failoverEligibilityRules: readonly Rule[] = [
+  rule<Omit<PrimaryPosition, 'term'>>({
+    id: STORE_PRIMARY_LSN_RULE_ID,
+    section: 'failover',
+    about:
+      "Stores the primary's WAL position, at most every 30 seconds, while a standby's lag is unknown or exceeds `failover.maxLag`. With synchronous replication, also stores the positions that the standbys have confirmed.",
+    when: (view) => (canStore(view) ? findPrimaryPositionToStore(view) : null),
+    because: ({ confirmed }) =>
+      confirmed === undefined
+        ? "a standby's lag is unknown or exceeds failover.maxLag"
+        : 'the standbys have confirmed more WAL',
+    steps: (position, { state, situation }) => [
+      {
+        kind: 'record',
+        next: recordPrimaryPosition(state, position, situation.now),
+        summary: `store the primary's WAL position ${position.lsn}`,
+      },
+    ],
+  }),
+  rule<{ slots: readonly string[] | null }>({
+    id: 'subscriber-standbys-store',
+    section: 'failover',
+    about:
+      'Records the standbys in `synchronized_standby_slots`. A removal is recorded before the setting changes, and an addition is recorded afterwards.',
+    when: (view) => (canStore(view) ? findSynchronizedSlotsToStore(view) : null),
+    because: () => 'the list of standbys in synchronized_standby_slots has changed',
+    steps: ({ slots }, { state }) => [
+      {
+        kind: 'record',
+        next: recordSynchronizedSlots(state, slots),
+        summary: `record the value of synchronized_standby_slots (${(slots ?? []).join(', ') || 'none'})`,
+      },
+    ],
+  }),
+];

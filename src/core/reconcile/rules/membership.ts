@@ -1,0 +1,170 @@
+/** Rules that record the cluster's members, and release those that were removed from the spec. */
+import {
+  findDataNode,
+  findPendingNode,
+  findPortHolder,
+  getPublishedPort,
+} from '../../swarm/servers/placement';
+import {
+  findOnlyCopies,
+  findRemovalBlocker,
+  hadOnlyCopies,
+} from '../../availability/membership/removal';
+import { findOperationBlocker } from '../../availability/operations/active';
+import { isInSyncSet } from '../../availability/replication/sync';
+import { type ClusterView, type ServerView } from '../../model/situation';
+import { type ClusterState, type Member } from '../../model/state';
+import { releaseMember } from '../transitions/members';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { chooseDurability } from '../../availability/membership/durability';
+
+function toMember(server: ServerView, view: ClusterView): Member {
+  const { name, spec, report, isRemoved } = server;
+  const priority = view.spec.failover.priorities[name];
+  const others = view.servers.filter((each) => each !== server);
+  const hasOnlyCopies =
+    report === null
+      ? hadOnlyCopies(server, view)
+      : isRemoved && findOnlyCopies(server, others, view) !== null;
+  return {
+    name,
+    port: (isRemoved ? getPublishedPort(server) : null) ?? spec.port,
+    ...(spec.late === undefined ? {} : { late: spec.late }),
+    ...(priority === undefined ? {} : { priority }),
+    ...(isRemoved && hasOnlyCopies ? { hasOnlyCopies } : {}),
+  };
+}
+
+/** Returns the state with everything that must outlast an edit, or null if it is up to date. */
+function withCurrentMembers(view: ClusterView): ClusterState | null {
+  const { state, servers, swarm } = view;
+  if (state.systemIdentifier === null) return null;
+  const volumes = Object.entries(state.volumes).map(([name, volume]) => {
+    const server = servers.find((each) => each.name === name);
+    const nodeId = server === undefined ? null : findDataNode(server, state, swarm);
+    return [name, nodeId === null ? volume : { ...volume, nodeId }] as const;
+  });
+  const next = {
+    ...state,
+    members: servers.map((server) => toMember(server, view)),
+    volumes: Object.fromEntries(volumes),
+    durability: chooseDurability(view, state.sync),
+  };
+  const fields = ['members', 'volumes', 'durability'] as const;
+  const isSame = fields.every((key) => JSON.stringify(next[key]) === JSON.stringify(state[key]));
+  return isSame ? null : next;
+}
+
+function findReleaseBlocker(server: ServerView, view: ClusterView): string | null {
+  const { name, report } = server;
+  const { state } = view;
+  const because = findRemovalBlocker(server, view);
+  if (because !== null) return because;
+  if (isInSyncSet(state, name)) {
+    return 'it is a synchronous standby until the others have caught up';
+  }
+  if (state.contract?.peers.includes(name) === true) return 'it is still a failover candidate';
+  return report === null ? null : findOperationBlocker(view, 'update');
+}
+
+const listRemoved = ({ servers }: ClusterView): readonly ServerView[] =>
+  servers.filter(({ isRemoved }) => isRemoved);
+
+/** Returns the sentences that `describe` yields for the servers, or null if there are none. */
+function describeEach(
+  { servers }: ClusterView,
+  describe: (server: ServerView) => string | null,
+): string | null {
+  const sentences = servers.flatMap((server) => describe(server) ?? []);
+  return sentences.length === 0 ? null : sentences.join('; ');
+}
+
+function describePendingMove(server: ServerView, view: ClusterView): string | null {
+  const { name, nodeName } = server;
+  const { spec, primary } = view;
+  const to = findPendingNode(server, view)?.hostname;
+  if (to === undefined) return null;
+  const switchover =
+    spec.servers.length === 1
+      ? 'add a second server, switch over to it, and '
+      : 'switch over to another server and ';
+  return `${name} keeps running on ${nodeName ?? 'its node'}, where its data is. To move it to ${to}, ${server === primary ? switchover : ''}run: pgswarm reclone ${spec.cluster} ${name}`;
+}
+
+function describePendingPort(server: ServerView, view: ClusterView): string | null {
+  const holder = server.service === null ? null : findPortHolder(server, view);
+  return holder === null
+    ? null
+    : `${server.name} will publish port ${server.spec.port} on ${server.nodeName ?? 'its node'} once ${holder.name} has released it`;
+}
+
+function describePendingDelay({ name, spec }: ServerView, view: ClusterView): string | null {
+  const declared = view.situation.record.spec.servers.find((each) => each.name === name);
+  return declared?.late === undefined || spec.late !== undefined
+    ? null
+    : `${name} will become a delayed standby once another synchronous standby has taken its place`;
+}
+
+export const membershipRules: readonly Rule[] = [
+  rule<ServerView>({
+    id: 'member-release',
+    section: 'members',
+    about: 'Releases a removed server once the cluster no longer needs it. Its volumes are kept.',
+    when: (view) =>
+      listRemoved(view).find((server) => findReleaseBlocker(server, view) === null) ?? null,
+    because: ({ name }) => `${name} was removed from the spec and is no longer needed`,
+    steps: ({ name }, { state }) =>
+      buildStateUpdateSteps(releaseMember(state, name), {
+        summary: `remove ${name} from the cluster`,
+        message: `${name} was removed from the cluster; its volumes are kept`,
+      }),
+  }),
+];
+
+/** These rules come last, so that the work that an edit is waiting for is reported first. */
+export const pendingMembershipRules: readonly Rule[] = [
+  rule<string>({
+    id: 'node-differs',
+    section: 'members',
+    about:
+      "A server's declared node has changed. The server keeps running where its data is until it is recloned.",
+    when: (view) => describeEach(view, (server) => describePendingMove(server, view)),
+    because: (text) => text,
+    condition: { type: 'UpToDate', reason: 'RecloneRequired' },
+  }),
+  rule<string>({
+    id: 'member-retained',
+    section: 'members',
+    about: 'A server has been removed from the spec, but the cluster still needs it.',
+    when: (view) =>
+      describeEach(view, (server) =>
+        server.isRemoved
+          ? `${server.name} will be removed, but ${findReleaseBlocker(server, view) ?? 'the operator has not released it yet'}`
+          : null,
+      ),
+    because: (text) => text,
+    condition: { type: 'UpToDate', reason: 'RemovalPending' },
+  }),
+  rule<string>({
+    id: 'member-change-postponed',
+    section: 'members',
+    about:
+      "A server's new port is still in use, or commits still depend on a future delayed standby.",
+    when: (view) =>
+      describeEach(
+        view,
+        (server) => describePendingPort(server, view) ?? describePendingDelay(server, view),
+      ),
+    because: (text) => text,
+    condition: { type: 'UpToDate', reason: 'UpdatePending' },
+  }),
+  rule<ClusterState>({
+    id: 'members-record',
+    section: 'members',
+    about:
+      'Records the servers, the nodes that hold their data and the durability in force, which must outlast an edit.',
+    when: withCurrentMembers,
+    because: () => 'the recorded members are out of date',
+    steps: (next) => [{ kind: 'record', next, summary: 'record the members' }],
+  }),
+];

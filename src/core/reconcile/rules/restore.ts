@@ -1,0 +1,275 @@
+/** Rules for an in-place restore. Its phases are described in `core/model/types/restore.ts`. */
+import { initialLeaseContract } from '../../availability/failover/contract';
+import { describeLastResort } from '../../availability/failover/forced-promotion';
+import { hasNoDataDirectory } from '../../backups/restore/lost-volume';
+import { describeRecoveryTarget } from '../../backups/restore/target';
+import {
+  type InPlaceRestoreRequest,
+  type RestoreFeasibility,
+  type RestoreProgress,
+  type RestoreTask,
+} from '../../model/types/restore';
+import { type ServerView, type ClusterView, getServerVolumeTag } from '../../model/situation';
+import {
+  beginRestore,
+  endRestore,
+  promoteRestoredServer,
+  rejectRestoreRequest,
+} from '../transitions/restore';
+import { recordVolume } from '../transitions/roles';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { hasPersistentDiskFault } from '../../swarm/servers/disk-health';
+import { describeUnresponsiveServer } from '../../swarm/servers/unresponsive';
+import { syncStateForNewPrimary } from '../../availability/replication/sync-candidates';
+import { findOperationBlocker } from '../../availability/operations/active';
+import { describeIncompleteImport } from '../../model/import-task';
+import { buildInspectCommand } from '../transitions/inherited-passwords';
+import { type Reason } from '../../base/reasons';
+
+interface ActiveRestore {
+  readonly task: RestoreTask;
+  readonly server: ServerView;
+}
+
+interface RestoreAttempt extends ActiveRestore {
+  readonly order: InPlaceRestoreRequest;
+}
+
+/**
+ * How long to wait for an unreachable server when undoing a restore. After this timeout, the
+ * restore is marked as undone so that a standby can take over with the original data.
+ */
+const MAX_SILENCE_MS = 15_000;
+
+function activeRestore(view: ClusterView): ActiveRestore | null {
+  const { restore: task } = view.state;
+  const server = view.servers.find(({ name }) => name === task?.server);
+  // A restore applies only to the primary for which it was requested.
+  const isOfPrimary = task?.server === view.state.primary;
+  return task === null || server === undefined || !isOfPrimary ? null : { task, server };
+}
+
+function prospect(
+  view: ClusterView,
+): (RestoreAttempt & { readonly feasibility: RestoreFeasibility }) | null {
+  const found = activeRestore(view);
+  const order = found?.task.wanted ?? null;
+  const feasibility = found?.server.report?.prospect ?? null;
+  return found === null || order === null || feasibility?.id !== order.id
+    ? null
+    : { ...found, order, feasibility };
+}
+
+/**
+ * Returns the active restore if the user has made the given decision, such as `accept` or `undo`.
+ */
+function attemptWithDecision(
+  view: ClusterView,
+  decision: RestoreTask['decision'],
+): RestoreAttempt | null {
+  const found = activeRestore(view);
+  const order = found?.task.current ?? null;
+  return found === null || order === null || found.task.decision !== decision
+    ? null
+    : { ...found, order };
+}
+
+/**
+ * Whether the server has finished accepting or undoing the restore and no longer reports a separate
+ * restored copy.
+ */
+const hasAppliedDecision = ({ server: { report } }: ActiveRestore): boolean =>
+  report?.restored === null &&
+  report.obeys?.task === (hasNoDataDirectory(report.volume) ? 'wait' : 'primary');
+
+const progressOf = ({ server, order }: RestoreAttempt): RestoreProgress | null =>
+  server.report?.restored?.id === order.id ? server.report.restored : null;
+
+export const restoreRules: readonly Rule[] = [
+  rule<RestoreAttempt & { feasibility: RestoreFeasibility }>({
+    id: 'restore-refused',
+    section: 'restore',
+    about: 'Rejects a restore whose recovery target is unreachable. No data is changed.',
+    when: (view) => {
+      const found = prospect(view);
+      return found?.feasibility.isPossible === false ? found : null;
+    },
+    because: ({ feasibility }) => feasibility.words,
+    steps: ({ feasibility, order }, view) =>
+      buildStateUpdateSteps(
+        rejectRestoreRequest(view.state, order, feasibility.words, view.situation.now),
+        {
+          summary: 'reject the restore request without changing any data',
+          message: `could not restore to ${describeRecoveryTarget(order.target)}: ${feasibility.words}`,
+        },
+      ),
+  }),
+  rule<RestoreAttempt & { feasibility: RestoreFeasibility }>({
+    id: 'restore-begin',
+    section: 'restore',
+    about:
+      'Once the recovery target is known to be reachable, stops PostgreSQL on all servers and starts recovery on a copy of the data.',
+    when: (view) => {
+      const found = prospect(view);
+      if (found?.feasibility.isPossible !== true) return null;
+      return findOperationBlocker(view, 'restore') === null ? found : null;
+    },
+    because: ({ feasibility }) => feasibility.words,
+    steps: ({ feasibility, order, server }, view) =>
+      buildStateUpdateSteps(beginRestore(view.state, order, view.situation.now), {
+        summary: `stop PostgreSQL on all servers and restore ${server.name}`,
+        message: `restoring to ${describeRecoveryTarget(order.target)}, requested by ${order.by}: ${feasibility.words}`,
+      }),
+  }),
+  rule<RestoreAttempt>({
+    id: 'restore-look',
+    section: 'restore',
+    about:
+      'A server is checking whether the requested recovery target can be reached from its archive.',
+    when: (view) => {
+      const found = activeRestore(view);
+      const order = found?.task.wanted ?? null;
+      return found === null || order === null ? null : { ...found, order };
+    },
+    because: ({ server, order }, view) =>
+      server.report === null
+        ? `${describeUnresponsiveServer(server, view)}. An in-place restore runs on the primary${describeLastResort(view)}`
+        : `${server.name} is verifying the backup and WAL needed to restore to ${[describeRecoveryTarget(order.target), server.report.prospectProgress ?? []].flat().join(': ')}`,
+  }),
+  rule<RestoreAttempt>({
+    id: 'restore-accept',
+    section: 'restore',
+    about:
+      'Promotes the restored server after a user accepts the restore. This starts a new term and a new timeline.',
+    when: (view) => {
+      const found = attemptWithDecision(view, 'accept');
+      const progress = found === null ? null : progressOf(found);
+      if (progress?.state !== 'reached') return null;
+      return describeIncompleteImport(view.state, progress) === null ? found : null;
+    },
+    because: ({ order }) => `the restore to ${describeRecoveryTarget(order.target)} was accepted`,
+    steps: ({ order, server }, view) => {
+      const contract = initialLeaseContract(view, server.name);
+      const sync = syncStateForNewPrimary(view, server.name);
+      const tag = getServerVolumeTag(server);
+      const isReplaced = tag !== null && tag.volumeId !== view.state.volumes[server.name]?.volumeId;
+      const next = promoteRestoredServer(
+        isReplaced ? recordVolume(view.state, tag) : view.state,
+        { contract, sync },
+        view.situation.now,
+      );
+      return buildStateUpdateSteps(next, {
+        summary: `promote ${server.name}`,
+        message: `the restore to ${describeRecoveryTarget(order.target)} was accepted; promoting ${server.name}`,
+      });
+    },
+  }),
+  rule<RestoreAttempt>({
+    id: 'restore-finish',
+    section: 'restore',
+    about:
+      'Completes the restore once the primary is running on the restored data. The other servers then rejoin as standbys.',
+    when: (view) => {
+      const found = attemptWithDecision(view, 'accepted');
+      const isPrimary = view.state.change === null && found?.server.asPrimary != null;
+      return found !== null && isPrimary && hasAppliedDecision(found) ? found : null;
+    },
+    because: ({ server }) => `${server.name} is running as primary with the restored data`,
+    steps: ({ order, server }, view) =>
+      buildStateUpdateSteps(
+        endRestore(view.state, 'accepted', describeResult(order), view.situation.now),
+        {
+          summary: 'start the other servers as standbys',
+          message: `${server.name} is running as primary with the restored data; the other servers will rejoin as standbys`,
+        },
+      ),
+  }),
+  rule<ActiveRestore>({
+    id: 'restore-undone',
+    section: 'restore',
+    about: 'Finishes undoing a restore once the original data is back in place.',
+    when: (view) => {
+      const found = attemptWithDecision(view, 'undo');
+      if (found === null) return null;
+      const { lastSeenMs, report } = found.server;
+      const lastContactMs = lastSeenMs ?? view.situation.observation.leadingSinceMs;
+      const isGone = report === null && view.nowMs - lastContactMs > MAX_SILENCE_MS;
+      // A server whose disk has failed cannot revert either. The standbys stay stopped, and therefore
+      // cannot take over, until the restore has ended.
+      const isUnableToRevert = isGone || hasPersistentDiskFault(found.server);
+      return hasAppliedDecision(found) || isUnableToRevert ? found : null;
+    },
+    because: describeUndo,
+    steps: ({ server }, view) =>
+      buildStateUpdateSteps(
+        endRestore(view.state, 'undone', 'the restore was undone', view.situation.now),
+        {
+          summary: `restart ${server.name} as primary`,
+          message: `the restore was undone: ${server.name} will use its original data`,
+        },
+      ),
+  }),
+  rule<RestoreAttempt>({
+    id: 'restore-wait',
+    section: 'restore',
+    about:
+      'A restore is running, or is waiting for a user to accept it, undo it or choose a different recovery target.',
+    when: (view) => {
+      const found = activeRestore(view);
+      const order = found?.task.current ?? null;
+      return found === null || order === null ? null : { ...found, order };
+    },
+    because: (found, view) => progressText(found, view),
+    condition: (found) => ({ type: 'Ready', reason: reasonOf(found) }),
+  }),
+];
+
+function describeUndo(found: ActiveRestore): string {
+  const { name, report } = found.server;
+  if (report === null) {
+    return `${name} is not reporting and will revert to its original data when it returns`;
+  }
+  return hasAppliedDecision(found)
+    ? `${name} has reverted to its original data`
+    : `${name} has a disk fault and will revert to its original data when the disk recovers`;
+}
+
+const describeResult = ({ target }: InPlaceRestoreRequest): string =>
+  `restored to ${describeRecoveryTarget(target)}`;
+
+function reasonOf(found: RestoreAttempt): Reason {
+  const state = progressOf(found)?.state;
+  if (found.task.decision !== null) return 'RestoreEnding';
+  if (state === 'reached') return 'RestoreUndecided';
+  return state === 'ended' ? 'RestoreTargetMissed' : 'Restoring';
+}
+
+function progressText(found: RestoreAttempt, view: ClusterView): string {
+  const { server, order, task } = found;
+  const { report } = server;
+  const point = describeRecoveryTarget(order.target);
+  if (report === null) return describeUnresponsiveServer(server, view);
+  if (report.problem !== null) return `${server.name}: ${report.problem.message}`;
+  if (report.busy !== null) return `${server.name} is ${report.busy}`;
+  if (task.decision === 'undo') return `${server.name} is reverting to its original data`;
+  if (task.decision === 'accepted') {
+    return `${server.name} is being promoted with the restored data`;
+  }
+  const progress = progressOf(found);
+  if (progress === null) return `${server.name} is about to be restored to ${point}`;
+  const command = `pgswarm restore ${view.spec.cluster}`;
+  const commit = progress.lastCommitAt === null ? '' : `, last commit at ${progress.lastCommitAt}`;
+  const where = `at ${progress.lsn ?? 'the start of the backup'}${commit}`;
+  if (progress.state === 'replaying') {
+    return `${server.name} is replaying WAL up to ${point}: ${where}`;
+  }
+  const remark = progress.remark === undefined ? '' : `; ${progress.remark}`;
+  if (progress.state === 'ended') {
+    return `${server.name} replayed all available WAL without reaching ${point}: ${where}${remark}. Choose a different recovery target, or run: ${command} --undo`;
+  }
+  const incomplete = describeIncompleteImport(view.state, progress);
+  if (incomplete !== null) {
+    return `${server.name} has been restored to ${point}, but the restore cannot be accepted: ${incomplete}. Copy the data that you need with \`${buildInspectCommand(view.state)}\` and run \`${command} --undo\`, or choose a later recovery target`;
+  }
+  return `${server.name} has been restored to ${point}: ${where}${remark}. Inspect the data with \`${buildInspectCommand(view.state)}\`. Then run \`${command} --accept\` or \`${command} --undo\`, or choose a different recovery target`;
+}

@@ -1,0 +1,166 @@
+/**
+ * A rule is one row of the decision table. When it matches, it returns an explanation and the steps
+ * to take. A rule that matches but returns no steps is considered to be waiting. Its explanation is
+ * reported, and later rules can still act unless it sets `blocks`.
+ */
+import { type ClusterView } from '../../model/situation';
+import { type ClusterState } from '../../model/state';
+import { type WriteStateRecordStep, type ReconcileStep } from '../../model/steps';
+import { describeServerStates, describeSpecSource } from '../history';
+import { appendClusterEvent } from '../transitions/roles';
+import { advanceTermHistory } from '../../availability/outdated-state/lineage';
+import { type Reason } from '../../base/reasons';
+
+export type RuleSection =
+  | 'deletion'
+  | 'rollback'
+  | 'safety'
+  | 'failover'
+  | 'switchover'
+  | 'contract'
+  | 'synchronous'
+  | 'images'
+  | 'objects'
+  | 'bootstrap'
+  | 'import'
+  | 'members'
+  | 'servers'
+  | 'storage'
+  | 'endpoints'
+  | 'keys'
+  | 'archive'
+  | 'backup'
+  | 'restore'
+  | 'upgrade'
+  | 'configuration'
+  | 'maintenance'
+  | 'request';
+
+export interface Rule {
+  /** A stable, unique ID that appears in logs, events, the status and the documentation. */
+  readonly id: string;
+  readonly section: RuleSection;
+  /** A one-sentence description, from which the rule reference is generated. */
+  readonly about: string;
+  readonly raisesCondition: boolean;
+  /** Returns null if the rule does not match. */
+  readonly evaluate: (view: ClusterView) => RuleOutcome | null;
+}
+
+export interface RuleOutcome {
+  readonly because: string;
+  /** The steps to execute. Empty if the rule matches but has to wait. */
+  readonly steps: readonly ReconcileStep[];
+  /** Prevents later rules from acting while this one waits. */
+  readonly blocks: boolean;
+  /** The condition that becomes False while the rule matches. */
+  readonly condition: FailedCondition | null;
+}
+
+export interface FailedCondition {
+  readonly type: ConditionType;
+  /** A stable CamelCase identifier. */
+  readonly reason: Reason;
+}
+
+/**
+ * The cluster's condition types. Rules can only set a condition to `False`. A condition becomes
+ * `True` only when its health check passes (see ../conditions).
+ */
+export type ConditionType =
+  | 'Ready'
+  | 'ObjectsReady'
+  | 'ServersReady'
+  | 'Synchronous'
+  | 'EndpointReady'
+  | 'DatabasesReady'
+  | 'WalArchived'
+  | 'OffSiteCopy'
+  | 'RecoveryWindow'
+  | 'RestoreDrill'
+  | 'BackupRecent'
+  | 'DataVolume'
+  | 'ArchiveVolume'
+  | 'Collations'
+  | 'UpToDate'
+  | 'PrimaryAsDeclared'
+  | 'SpecValid'
+  | 'SourceFollowed'
+  | 'CertificateValid'
+  | 'WorkersHealthy'
+  | 'ClientsServed'
+  | 'TransactionAge'
+  | 'DataIntact';
+
+interface Definition<Found> {
+  readonly id: string;
+  readonly section: RuleSection;
+  readonly about: string;
+  /**
+   * Returns the match that is passed to the other callbacks, or null if the rule does not apply.
+   */
+  readonly when: (view: ClusterView) => Found | null;
+  readonly because: (found: Found, view: ClusterView) => string;
+  readonly steps?: (found: Found, view: ClusterView) => readonly (ReconcileStep | StateUpdate)[];
+  readonly condition?: FailedCondition | ((found: Found) => FailedCondition);
+  readonly blocks?: boolean;
+}
+
+export function rule<Found>(definition: Definition<Found>): Rule {
+  const { id, section, about, when, because, steps, condition, blocks = false } = definition;
+  return {
+    id,
+    section,
+    about,
+    raisesCondition: condition !== undefined,
+    evaluate: (view) => {
+      const found = when(view);
+      if (found === null) return null;
+      return {
+        because: because(found, view),
+        steps: (steps?.(found, view) ?? []).map((step) =>
+          step.kind === 'next-record' ? recordStep(id, step, view) : step,
+        ),
+        blocks,
+        condition: (typeof condition === 'function' ? condition(found) : condition) ?? null,
+      };
+    },
+  };
+}
+
+/**
+ * A state record update requested by a rule. The update also appends an event with the rule's ID.
+ */
+export interface StateUpdate {
+  readonly kind: 'next-record';
+  readonly next: ClusterState;
+  /** A short description of the step. */
+  readonly summary: string;
+  /** The event message for the cluster history. */
+  readonly message: string;
+}
+
+export const buildStateUpdateSteps = (
+  next: ClusterState,
+  text: Pick<StateUpdate, 'summary' | 'message'>,
+): readonly StateUpdate[] => [{ kind: 'next-record', next, ...text }];
+
+function recordStep(
+  id: string,
+  { next, summary, message }: StateUpdate,
+  view: ClusterView,
+): WriteStateRecordStep {
+  const { record, now } = view.situation;
+  const event = {
+    at: now,
+    rule: id,
+    message,
+    generation: record.generation,
+    appliedBy: describeSpecSource(record.source),
+    // To keep the record small, attach a snapshot of the servers' states only to role change
+    // events.
+    ...(next.change === view.state.change ? {} : { evidence: describeServerStates(view) }),
+  };
+  const advanced = advanceTermHistory(view.state, next, now);
+  return { kind: 'record', summary, next: appendClusterEvent(advanced, event) };
+}

@@ -1,0 +1,66 @@
+/** Checks free disk space and the size limits on container logs. */
+import { describeVolumeSpace, classifyVolumeSpace } from '../../model/disk-space';
+import {
+  type ContainerDiagnostics,
+  type EngineDiagnostics,
+  type ContainerLogConfig,
+  type HostDiagnostics,
+} from './diagnostics';
+import { joinWithAnd, type DoctorFinding } from '../../model/doctor-finding';
+
+/** Docker's default logging driver, which has no size limit unless one is configured. */
+const DEFAULT_LOG_DRIVER = 'json-file';
+
+const REMEDY =
+  'Set `"log-driver": "local"` in /etc/docker/daemon.json on every node and restart Docker. The setting applies only to new containers.';
+const WHY =
+  'Container logs share a disk with the volumes. If the disk fills up, PostgreSQL stops accepting writes.';
+
+const isUnlimited = ({ driver, sizeMax }: ContainerLogConfig): boolean =>
+  driver === DEFAULT_LOG_DRIVER && (sizeMax === null || Number.parseInt(sizeMax) <= 0);
+
+/**
+ * Checks that container logs have a size limit. The limit is read from each container, because
+ * `docker info` does not report logging options.
+ */
+export function checkLogLimits({
+  engine: { hostname, loggingDriver },
+  containers,
+}: {
+  readonly engine: EngineDiagnostics;
+  readonly containers: readonly ContainerDiagnostics[];
+}): DoctorFinding[] {
+  const asked = containers.filter(({ log }) => log !== null);
+  const unlimited = asked.filter(({ log }) => log !== null && isUnlimited(log));
+  if (unlimited.length > 0) {
+    const names = unlimited.map(({ service, name }) => service ?? name).toSorted();
+    const what = `No log size limit is set for ${joinWithAnd(names)} on ${hostname}.`;
+    return [{ severity: 'warning', code: 'LogsEndless', what, why: WHY, remedy: REMEDY }];
+  }
+  if (asked.length > 0 || loggingDriver !== DEFAULT_LOG_DRIVER) return [];
+  const what = `Container logs on ${hostname} may have no size limit.`;
+  const remedy = 'To set a limit, add `"log-driver": "local"` to /etc/docker/daemon.json.';
+  return [{ severity: 'note', code: 'LogsUnknown', what, why: WHY, remedy }];
+}
+
+export function checkDiskSpace({
+  engine,
+  machine,
+}: {
+  readonly engine: EngineDiagnostics;
+  readonly machine: HostDiagnostics | null;
+}): DoctorFinding[] {
+  const disk = machine?.disk ?? null;
+  if (disk === null) return [];
+  const space = classifyVolumeSpace({ ...disk, bytesPerSecond: null }, 'ample');
+  if (space.stage === 'ample') return [];
+  return [
+    {
+      severity: space.stage === 'full' ? 'error' : 'warning',
+      code: 'DiskFilling',
+      what: `The disk that holds ${disk.folder} on ${engine.hostname} is filling up: ${describeVolumeSpace(space)}.`,
+      why: 'Volumes are stored on this disk by default. pgswarm will block writes before PostgreSQL runs out of space for WAL.',
+      remedy: "Free up disk space. Run `docker system df` to see Docker's disk usage.",
+    },
+  ];
+}

@@ -1,9 +1,0 @@
-/** Classifies errors from off-site operations. */
-import { hasErrorCode } from '../../core/errors';
-
-/**
- * Whether the error means that an object exists but cannot be read or decrypted. Retrying does not
- * help in that case.
- */
-export const isUnreadableObjectError = (error: unknown): boolean =>
-  hasErrorCode(error, 'RemoteKeyMissing', 'RemoteDamaged', 'RemoteArchived');
