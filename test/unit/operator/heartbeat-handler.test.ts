@@ -1,0 +1,113 @@
+import { expect } from 'chai';
+import { createLogger } from 'winston';
+import { type Report } from '../../../src/core/model/protocol';
+import { type ClusterSnapshot } from '../../../src/core/model/situation';
+import {
+  assignmentDigest,
+  HeartbeatHandler,
+} from '../../../src/operator/cluster/heartbeat-handler';
+import { ClusterObservationTracker } from '../../../src/operator/cluster/memory';
+import { DecisionRecorder } from '../../../src/operator/cluster/recorder';
+import { afterRecord, running, spec, withReport, withSpec } from '../../support/world';
+
+const TTL_MS = 5000;
+const pair = running({ failover: { ...spec().failover, mode: 'automatic', ttlMs: TTL_MS } });
+
+/** Creates an operator leader in the given situation. Watch requests use an outdated digest. */
+function leaderOf(situation: ClusterSnapshot, isCertain = true) {
+  let nowMs = 0;
+  const clock = { monotonicMs: () => (nowMs += 1), now: () => new Date(0) };
+  const memory = new ClusterObservationTracker({
+    ...{ clock, newUid: () => 'uid', image: 'pgswarm:test', fingerprints: () => null },
+    ...{ leaderEpoch: 1, onLeasesExpired: () => undefined, recorder: new DecisionRecorder() },
+  });
+  const { record, state, observation } = situation;
+  memory.applyEvent({ kind: 'records', record, state });
+  memory.applyEvent({ kind: 'taken-over', leasesForMs: 0 });
+  memory.applyEvent({ kind: 'swarm', seen: observation.swarm! });
+  for (const { report } of Object.values(observation.reports)) {
+    memory.applyEvent({ kind: 'report', report: { ...report, sequence: 1 } });
+  }
+  const answers = new HeartbeatHandler({
+    ...{ cluster: 'orders', memory, clock, log: createLogger({ silent: true }) },
+    ...{ areWritesConfirmed: () => isCertain, leadingLeftMs: () => 60_000 },
+    ...{ onSignificantReport: () => undefined },
+  });
+  const ask = (server: string, bootId = bootOf(server)) =>
+    answers.changedAssignment({ server, bootId, digest: 'what it was told before' });
+  const bootOf = (server: string): string => observation.reports[server]!.report.bootId;
+  return { answers, memory, ask, bootOf, close: () => memory.close() };
+}
+
+const reportOf = ({ observation }: ClusterSnapshot, server: string): Report =>
+  observation.reports[server]!.report;
+
+/** Returns a switchover in which pg1 has stopped and pg2 has replayed all of its WAL. */
+function handedOver(): ClusterSnapshot {
+  let now = withSpec(pair, { primary: 'pg2' });
+  now = afterRecord(now);
+  now = withReport(now, 'pg1', { checkpointedFor: now.state!.change!.id });
+  now = afterRecord(now);
+  const { id } = now.state!.change!;
+  const obeys = { ...reportOf(now, 'pg1').obeys!, task: 'stop' as const, rollCall: id };
+  const control = { clusterState: 'shut down', timeline: 1, endLsn: '0/3000000' };
+  const stopped = { state: 'stopped', standbySignal: false, control } as never;
+  now = withReport(now, 'pg1', { obeys, postgres: stopped });
+  now = withReport(now, 'pg2', {
+    postgres: {
+      ...(reportOf(now, 'pg2').postgres as object),
+      ...{ receivedLsn: '0/3000000', replayedLsn: '0/3000000' },
+    } as never,
+  });
+  return afterRecord(now);
+}
+
+describe('the response to an assignment watch', () => {
+  const open: ReturnType<typeof leaderOf>[] = [];
+  const lead = (...args: Parameters<typeof leaderOf>) => {
+    const leader = leaderOf(...args);
+    open.push(leader);
+    return leader;
+  };
+  afterEach(() => {
+    for (const { close } of open.splice(0)) close();
+  });
+
+  it('promotes the server immediately, with a lease that the leader records', () => {
+    const situation = handedOver();
+    expect(situation.state!.primary).to.equal('pg2');
+    const { ask, memory } = lead(situation);
+    const news = ask('pg2');
+    expect(news!.assignment.task.kind).to.equal('primary');
+    expect(news!.leaseMs).to.equal(TTL_MS);
+    expect(memory.current.leases[0]?.endsAtMs).to.be.greaterThan(TTL_MS);
+  });
+
+  it('never shortens a lease that was granted earlier', () => {
+    const { ask, memory } = lead(handedOver());
+    memory.applyEvent({ kind: 'taken-over', leasesForMs: 10 * TTL_MS });
+    const { leases } = memory.current;
+    expect(ask('pg2')!.leaseMs).to.equal(TTL_MS);
+    expect(memory.current.leases).to.deep.equal(leases);
+  });
+
+  it('includes no lease while a write by the leader may be in flight', () => {
+    expect(lead(handedOver(), false).ask('pg2')!.leaseMs).to.equal(null);
+  });
+
+  it('is empty for a primary, whose lease is timed from its report', () => {
+    expect(lead(pair).ask('pg1')).to.equal(null);
+  });
+
+  it('is empty if the server has restarted or already has the assignment', () => {
+    const { answers, ask, bootOf, memory } = lead(pair);
+    const { leases } = memory.current;
+    expect(ask('pg2', 'another boot')).to.equal(null);
+    const told = ask('pg2')!;
+    const digest = assignmentDigest(told.assignment);
+    expect(answers.changedAssignment({ server: 'pg2', bootId: bootOf('pg2'), digest })).to.equal(
+      null,
+    );
+    expect(memory.current.leases).to.equal(leases);
+  });
+});
