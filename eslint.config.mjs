@@ -1,6 +1,7 @@
 import js from '@eslint/js';
 import { defineConfig } from 'eslint/config';
 import tseslint from 'typescript-eslint';
+import layers from './test/tidy/layer-rule.cjs';
 import walPositions from './test/tidy/wal-position-rule.cjs';
 
 const SENTENCES = '/^(reason|because|message|problem)$/';
@@ -32,17 +33,12 @@ export default defineConfig(
   },
   {
     files: ['src/core/**'],
+    plugins: { core: { rules: { layers } } },
     rules: {
+      'core/layers': 'error',
       'no-restricted-imports': [
         'error',
-        {
-          patterns: [
-            {
-              regex: '^(node:|(?!\\./|\\.\\./|croner$)|.*/(adapters|operator|instance|cli)/)',
-              message: pure,
-            },
-          ],
-        },
+        { patterns: [{ regex: '^(?!\\./|\\.\\./|croner$)', message: pure }] },
       ],
       'no-restricted-globals': [
         'error',

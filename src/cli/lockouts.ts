@@ -13,7 +13,7 @@ import {
   describeLockouts,
   describePsqlLockout,
   listClientRules,
-} from '../core/databases/access/lockouts';
+} from '../core/reconcile/cluster-file/lockouts';
 import { type ClusterView } from '../core/model/situation';
 import { type SpecChangeImpact } from '../core/reconcile/cluster-file/change-impacts';
 import { type Spec } from '../core/model/spec/spec';

@@ -10,7 +10,6 @@ import { advanceSlots, dropStaleLogicalSlots, reconcileSlots } from '../adapters
 import { errorMessage, OperatingError } from '../core/base/errors';
 import { renderSettings } from '../core/databases/settings';
 import { type SyncOverride, type SyncStandbySet } from '../core/model/protocol';
-import { renderSynchronousStandbyNames } from '../core/availability/replication/sync';
 import { checkpointBeforeShutdown, runRequestedCheckpoint } from './postgres/checkpoint';
 import {
   reconfigurePostgres,
@@ -80,6 +79,7 @@ import { quarantineDiscardedArchive } from './outdated-state/discarded-archive';
 import { measureWalEnd } from './outdated-state/measure-wal';
 import { cancelUpgrade, performUpgradeStep } from './major-upgrade/actions';
 import { markUpgradedDataUsed } from './major-upgrade/volume';
+import { renderSynchronousStandbyNames } from '../core/model/sync-sets';
 
 type ActionHandler<Kind extends InstanceAction['kind']> = (
   context: ActionContext,

@@ -9,10 +9,7 @@ import {
 } from '../../src/adapters/swarm/docker';
 import { removeLocalVolume } from '../../src/adapters/swarm/local-volumes';
 import { createSwarmAdapter } from '../../src/adapters/swarm/swarm';
-import {
-  buildDesiredSwarmObjects,
-  type DesiredSwarmObjects,
-} from '../../src/core/swarm/services/desired';
+import { buildDesiredSwarmObjects } from '../../src/core/swarm/services/desired';
 import { diffServiceSpec } from '../../src/core/swarm/services/diff';
 import { CLUSTER_LABEL, CONTROL_NETWORK, dataVolumeName } from '../../src/core/base/names';
 import {
@@ -20,7 +17,7 @@ import {
   type ObservedSwarm,
   type ObservedTask,
 } from '../../src/core/model/observation';
-import { type DesiredService } from '../../src/core/model/steps';
+import { type DesiredService, type DesiredSwarmObjects } from '../../src/core/model/steps';
 import { type Swarm } from '../../src/core/model/ports';
 import { spec } from '../support/swarm-objects';
 import { eventually } from '../support/eventually';

@@ -8,11 +8,10 @@ import { type SyncStandbySet } from '../../src/core/model/protocol';
 import { type SyncReplicationState } from '../../src/core/model/state';
 import {
   checkFailoverQuorum,
-  isSameSyncSet,
   nextSyncStep,
-  renderSynchronousStandbyNames,
   type SyncObservation,
 } from '../../src/core/availability/replication/sync';
+import { isSameSyncSet, renderSynchronousStandbyNames } from '../../src/core/model/sync-sets';
 
 export type Configuration = SyncStandbySet | null;
 

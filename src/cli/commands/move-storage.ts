@@ -1,9 +1,6 @@
 /** Moves a standby to the storage declared in the spec. Used by `pgswarm reclone`. */
 import { describeStrandedBackup } from '../../core/backups/earlier-systems/earlier-backups';
-import {
-  isOfferedToPeers,
-  listUnsharedEarlierBackups,
-} from '../../core/backups/earlier-systems/unshared-backups';
+import { isOfferedToPeers, listUnsharedEarlierBackups } from '../../core/model/unshared-backups';
 import { type ClusterView, type ServerView } from '../../core/model/situation';
 import { type ServerSpec, type Spec } from '../../core/model/spec/spec';
 import { type ClusterState } from '../../core/model/state';

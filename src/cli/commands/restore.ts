@@ -3,7 +3,7 @@
  * user accepts the result.
  */
 import { type Reason } from '../../core/base/reasons';
-import { hasNoDataDirectory } from '../../core/backups/restore/lost-volume';
+import { hasNoDataDirectory } from '../../core/swarm/servers/lost-volume';
 import { describeRecoveryTarget } from '../../core/backups/restore/target';
 import {
   type RestoreProgress,

@@ -1,7 +1,7 @@
 /** `pgswarm simulate`: predicts the effect of losing nodes or servers. Changes nothing. */
 import { type LeaderRecord } from '../../core/availability/failover/leadership';
 import { LEADER_RECORD_NAME, specRecordName, stateRecordName } from '../../core/base/names';
-import { resolveNode } from '../../core/swarm/services/nodes';
+import { resolveNode } from '../../core/model/node-selection';
 import { type ObservedNode } from '../../core/model/observation';
 import { type Store } from '../../core/model/ports';
 import { type SpecRecord } from '../../core/model/spec/spec';

@@ -1,12 +1,12 @@
 /** Decides when a cluster that uses backups needs one outside its schedule. */
 import { checkBackupListStaleness } from '../model/evidence';
-import { listUsableBackups } from '../reporting/conditions/recovery';
 import { isClosedForImport } from '../model/import-task';
 import { isUploadSuspended } from './off-site/uploader';
 import { type ClusterView } from '../model/situation';
 import { isPhysicalBackup } from './backup';
 import { parseBackupIdTime } from './names';
 import { type BackupRequest } from '../model/types/backup';
+import { listUsableBackups } from './usable';
 
 /** The reports need a moment to show a new backup. */
 const PAUSE_AFTER_SUCCESS_MS = 30_000;

@@ -7,7 +7,7 @@ import {
   createFieldWarning,
   type ValidationFinding,
 } from '../model/spec/findings';
-import { isTimeZone, validateCronExpression } from './schedule';
+import { isTimeZone, validateCronExpression } from '../model/cron';
 
 export function checkBackupSchedules(spec: SpecDraft): ValidationFinding[] {
   const { backup, servers, postgres, update, archive } = spec;

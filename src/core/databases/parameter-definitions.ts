@@ -4,7 +4,6 @@
  * `parse_bool`). Values that only a running server can validate, such as locale names, are
  * accepted.
  */
-import { formatParameterValue, type ParameterValue } from '../reconcile/cluster-file/defaults';
 import {
   createFieldError,
   fieldPath,
@@ -13,6 +12,7 @@ import {
   type ValidationFinding,
 } from '../model/spec/findings';
 import { findClosestMatch } from '../base/suggestions';
+import { formatParameterValue, type ParameterValue } from './parameter-values';
 
 /** A parameter's definition in the listed major versions. */
 export interface ParameterDefinition {

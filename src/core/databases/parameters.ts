@@ -3,7 +3,6 @@
  * replication roles, connectivity, log output and data integrity. Each table entry gives the reason
  * and an alternative (manual: "Server Configuration").
  */
-import { formatParameterValue, type ParameterValue } from '../reconcile/cluster-file/defaults';
 import {
   createFieldError,
   fieldPath,
@@ -11,6 +10,7 @@ import {
   createFieldWarning,
   type ValidationFinding,
 } from '../model/spec/findings';
+import { formatParameterValue, type ParameterValue } from './parameter-values';
 
 interface ManagedParameter {
   /** An exact name, or a prefix followed by `*`. */

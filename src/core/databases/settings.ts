@@ -18,9 +18,9 @@ import {
 import { REPLICATION_ROLE, serverOfHostName } from '../base/names';
 import { buildSessionOptions } from '../postgres/session';
 import { type ArchiveSpec, type DelayedStandbySpec } from '../model/spec/spec';
-import { renderSynchronousStandbyNames } from '../availability/replication/sync';
 import { type InstanceSettings, type SyncStandbySet } from '../model/protocol';
 import { type ServerLocation, type Upstream } from '../postgres/replication-types';
+import { renderSynchronousStandbyNames } from '../model/sync-sets';
 
 /** Local properties of a server and its host. */
 export interface ServerEnvironment {

@@ -1,5 +1,4 @@
 /** The input and the result of a condition check. */
-import { type ConditionType } from '../reconcile/rules/rule';
 import { type ClusterView } from './situation';
 import { type Reason } from '../base/reasons';
 
@@ -93,3 +92,38 @@ export function pickWorstResult(
   const equal = sorted.filter((each) => severity(each) === severity(worst));
   return { ...worst, message: [...new Set(equal.map(({ message }) => message))].join('; ') };
 }
+
+export interface FailedCondition {
+  readonly type: ConditionType;
+  /** A stable CamelCase identifier. */
+  readonly reason: Reason;
+}
+
+/**
+ * The cluster's condition types. Rules can only set a condition to `False`. A condition becomes
+ * `True` only when its health check passes (see ../conditions).
+ */
+export type ConditionType =
+  | 'Ready'
+  | 'ObjectsReady'
+  | 'ServersReady'
+  | 'Synchronous'
+  | 'EndpointReady'
+  | 'DatabasesReady'
+  | 'WalArchived'
+  | 'OffSiteCopy'
+  | 'RecoveryWindow'
+  | 'RestoreDrill'
+  | 'BackupRecent'
+  | 'DataVolume'
+  | 'ArchiveVolume'
+  | 'Collations'
+  | 'UpToDate'
+  | 'PrimaryAsDeclared'
+  | 'SpecValid'
+  | 'SourceFollowed'
+  | 'CertificateValid'
+  | 'WorkersHealthy'
+  | 'ClientsServed'
+  | 'TransactionAge'
+  | 'DataIntact';

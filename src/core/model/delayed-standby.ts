@@ -7,7 +7,7 @@ import { formatDuration } from '../base/quantities';
 import { type ServerView, type ClusterView } from './situation';
 import { type ServerSpec } from './spec/spec';
 import { type ClusterState } from './state';
-import { listSyncSetMembers } from '../availability/replication/sync';
+import { listSyncSetMembers } from './sync-sets';
 
 export const hasDelayedReplay = ({ late }: ServerSpec): boolean => late !== undefined;
 

@@ -22,3 +22,6 @@ export const isMajorUpgradeActive = ({ majorUpgrade }: ClusterState): boolean =>
 
 export const isRetiredSystem = ({ retiredSystems = [] }: ClusterState, id: string): boolean =>
   retiredSystems.some(({ systemIdentifier }) => systemIdentifier === id);
+
+/** The replication settings of a primary that has no standby yet. */
+export type NewTermSettings = Pick<ClusterState, 'contract' | 'sync'>;

@@ -1,6 +1,5 @@
 /** The inputs of a decision, the cluster view that `build-view.ts` derives from them, and its queries. */
-import { resolveNode, type DesiredSwarmObjects } from '../swarm/services/desired';
-import { type DesiredEndpoints } from '../swarm/services/endpoints';
+import { resolveNode } from './node-selection';
 import {
   type ObservedNode,
   type ClusterObservation,
@@ -18,6 +17,7 @@ import {
 import { type KeyFingerprints } from '../base/names';
 import { type NodeSelector, type ServerSpec, type Spec, type SpecRecord } from './spec/spec';
 import { type ClusterState } from './state';
+import { type DesiredSwarmObjects, type DesiredEndpoints } from './steps';
 
 /** All inputs of `decide`, including the time, IDs and key fingerprints. */
 export interface ClusterSnapshot {

@@ -136,3 +136,16 @@ export function describeStep(step: ReconcileStep): string {
       return `remove the records of cluster ${step.cluster}`;
   }
 }
+
+export interface DesiredSwarmObjects {
+  readonly network: DesiredNetwork;
+  readonly secrets: readonly DesiredSecret[];
+  /** The servers' services, in spec order. Servers whose node could not be resolved are omitted. */
+  readonly services: readonly DesiredService[];
+}
+
+export interface DesiredEndpoints {
+  readonly network: DesiredNetwork;
+  readonly secret: DesiredSecret;
+  readonly services: readonly DesiredService[];
+}

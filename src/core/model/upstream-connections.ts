@@ -1,6 +1,6 @@
 /** Tracks each standby's upstream and streaming state, from the standby's own reports. */
 import { type Report } from './protocol';
-import { omitKey } from '../reconcile/leader-memory/streams';
+import { omitKey } from '../base/objects';
 
 export interface UpstreamConnection {
   /** The upstream standby; null if the upstream is the primary. */

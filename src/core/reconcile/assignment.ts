@@ -9,8 +9,8 @@ import {
   isShutDownAt,
   isStoppedCandidate,
 } from '../availability/failover/pending-promotion';
-import { buildReplacementVolume } from '../backups/restore/lost-volume';
-import { nodeAddresses } from '../swarm/services/nodes';
+import { buildReplacementVolume } from '../swarm/servers/lost-volume';
+import { nodeAddresses } from '../model/node-selection';
 import { isTransparentEndpoint } from '../swarm/endpoint/status';
 import { runsProxy } from '../swarm/services/endpoints';
 import { holdSubscriptionsAndJobs, isHeldCopy } from '../backups/restore/held-copy';

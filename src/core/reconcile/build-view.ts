@@ -8,7 +8,7 @@ import { hasSupersededData, withoutSupersededEvidence } from '../swarm/servers/s
 import { getDataVersion, withPostgresVersion } from '../model/major-upgrade-task';
 import { isDeclaredServer, withActiveMembers } from '../availability/membership/members';
 import { canHostServer, findDataNode, readPlacement } from '../swarm/servers/placement';
-import { choosePublishedPort } from '../availability/membership/port-release';
+import { choosePublishedPort } from '../swarm/servers/port-release';
 import { serviceName } from '../base/names';
 import { type ObservedSwarm } from '../model/observation';
 import { REPORT_MAX_AGE_MS } from '../model/protocol';
@@ -32,11 +32,11 @@ import {
   listServersWithoutArchive,
   listServersWithoutOffSiteVolume,
 } from '../swarm/storage/archive-disk';
-import { buildDesiredSwarmObjects, resolveNode } from '../swarm/services/desired';
+import { buildDesiredSwarmObjects } from '../swarm/services/desired';
 import { buildDesiredEndpoints } from '../swarm/services/endpoints';
 import { getRecordedImage } from '../swarm/services/image';
 import { resolveJoinedNetworks } from '../swarm/services/joined-networks';
-import { nodeAddresses } from '../swarm/services/nodes';
+import { nodeAddresses, resolveNode } from '../model/node-selection';
 import { findProxySubnet } from '../swarm/services/proxy-network';
 import { findNewestTask, findTaskError } from '../swarm/services/tasks';
 import { LastResult } from './last-result';

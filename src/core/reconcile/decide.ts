@@ -11,7 +11,7 @@ import { type ClusterSnapshot, type ClusterView, type ServerView } from '../mode
 import { buildClusterView } from './build-view';
 import { adoptDefaultDurability } from '../availability/replication/default-durability';
 import { isDown } from '../availability/restarts/gate';
-import { type FailedCondition, type Rule } from './rules/rule';
+import { type Rule } from './rules/rule';
 import { archiveRules } from './rules/archive';
 import { backupRules } from './rules/backup';
 import { bootstrapRules } from './rules/bootstrap';
@@ -59,6 +59,7 @@ import { majorUpgradeRules } from './rules/major-upgrade';
 import { pendingMajorUpgradeRules } from './rules/major-upgrade-pending';
 import { membershipRules, pendingMembershipRules } from './rules/membership';
 import { strayTimelineRules } from './rules/stray-timeline';
+import { type FailedCondition } from '../model/condition-result';
 
 /** All rules, in evaluation order. */
 export const RULES: readonly Rule[] = [

@@ -55,7 +55,6 @@ import {
   buildReplicationStatus,
   type ReplicationStatus,
 } from '../availability/replication/replication-status';
-import { describeSyncSet } from '../availability/replication/sync';
 import {
   findUnsynchronizedSlots,
   type UnsynchronizedSlot,
@@ -88,6 +87,7 @@ export type { GitSourceProblem } from '../model/condition-result';
 import { listEndpointAddresses } from '../swarm/endpoint/addresses';
 import { publishesEndpointPorts, publishesServerPorts } from '../model/spec/published-ports';
 import { endpointAlias, POSTGRES_PORT } from '../base/names';
+import { describeSyncSet } from '../model/sync-sets';
 
 export interface ClusterStatus {
   readonly cluster: string;

@@ -10,7 +10,6 @@ import {
   type NewDataDirectoryOptions,
 } from '../../adapters/postgres/new-data-directory';
 import { runProgram } from '../../adapters/postgres/programs';
-import { withoutSchedulers } from '../../core/migration/import/settings';
 import {
   HBA_FILE,
   LOG_LINE_PREFIX,
@@ -19,6 +18,7 @@ import {
 } from '../../core/databases/settings';
 import { renderScratchServerHba } from '../../core/backups/restore/scratch-settings';
 import { TemporaryServer } from '../postgres/temporary-server';
+import { withoutSchedulers } from '../../core/databases/schedulers';
 
 export type StagingAddress = LocalPostgresAddress & { readonly majorVersion: number };
 

@@ -6,9 +6,9 @@ import { positionAt } from '../../core/postgres/position';
 import { type PhysicalSlotInfo } from '../../adapters/postgres/observe';
 import { planSlotChanges, findSlotsToAdvance } from '../../adapters/postgres/slots';
 import { type SyncStandbySet, type AssignedTask } from '../../core/model/protocol';
-import { renderSynchronousStandbyNames } from '../../core/availability/replication/sync';
 import { type InstanceAction } from './action';
 import { type LocalServerState } from './facts';
+import { renderSynchronousStandbyNames } from '../../core/model/sync-sets';
 
 /**
  * Plans actions for an unresponsive server. These actions need no database connection, and may

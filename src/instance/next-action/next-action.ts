@@ -9,7 +9,7 @@
  */
 import { type ServerProblem, type AssignedTask, type VolumeTag } from '../../core/model/protocol';
 import { type Upstream } from '../../core/postgres/replication-types';
-import { hasNoDataDirectory } from '../../core/backups/restore/lost-volume';
+import { hasNoDataDirectory } from '../../core/swarm/servers/lost-volume';
 import { type InPlaceRestoreRequest } from '../../core/model/types/restore';
 import { type InstanceAction } from './action';
 import { planPrimaryActions } from './primary-actions';

@@ -6,14 +6,11 @@
  * remains until the standbys have flushed them, which takes the same steps as a new guarantee.
  */
 import { type PrimaryReport, type SyncStandbySet } from '../../core/model/protocol';
-import {
-  initialSyncState,
-  nextSyncStep,
-  renderSynchronousStandbyNames,
-} from '../../core/availability/replication/sync';
+import { initialSyncState, nextSyncStep } from '../../core/availability/replication/sync';
 import { type InstanceAction } from './action';
 import { type LocalServerState } from './facts';
 import { planSyncStandbyUpdate } from './maintenance-actions';
+import { renderSynchronousStandbyNames } from '../../core/model/sync-sets';
 
 /** Returns the values of the setting that the instance manager itself may have put into effect. */
 export const listOwnSyncNames = ({

@@ -10,9 +10,8 @@ import {
 } from '../../adapters/postgres/upstream-check';
 import { DEFAULT_WAL_SEGMENT_BYTES } from '../../core/backups/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/base/errors';
-import { renderSynchronousStandbyNames } from '../../core/availability/replication/sync';
 import { type Upstream } from '../../core/postgres/replication-types';
-import { hasNoDataDirectory } from '../../core/backups/restore/lost-volume';
+import { hasNoDataDirectory } from '../../core/swarm/servers/lost-volume';
 import {
   applyAssignedSettings,
   startWithLimitsOfWal,
@@ -42,6 +41,7 @@ import {
 } from '../rejoin/local-wal-check';
 import { configureUpstream } from './upstream';
 import { dataDirectory, spoolDirectoryPath } from '../volume/volume';
+import { renderSynchronousStandbyNames } from '../../core/model/sync-sets';
 
 /** How often to check whether a starting standby is stuck before reaching a consistent state. */
 const STUCK_POLL_MS = 200;

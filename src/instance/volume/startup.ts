@@ -6,7 +6,7 @@ import { access, constants } from 'node:fs/promises';
 import { type Log } from '../../adapters/log';
 import { errorMessage } from '../../core/base/errors';
 import { type Assignment, type VolumeReport } from '../../core/model/protocol';
-import { hasNoDataDirectory } from '../../core/backups/restore/lost-volume';
+import { hasNoDataDirectory } from '../../core/swarm/servers/lost-volume';
 import { type InstanceEnvironment } from '../environment';
 import { type PersistedVolumeState } from '../local-state';
 import { readLatestDivergence } from '../rejoin/diverged-wal';

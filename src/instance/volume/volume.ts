@@ -51,7 +51,7 @@ import { unsupportedFormatReason, withFormatVersion } from '../../core/base/form
 import { type Lsn } from '../../core/postgres/lsn';
 import { type SyncOverride, type VolumeReport, type VolumeTag } from '../../core/model/protocol';
 import { isDirectorySwapPhase, RESTORE_FILE_NAMES } from '../../core/backups/restore/in-place';
-import { hasNoDataDirectory } from '../../core/backups/restore/lost-volume';
+import { hasNoDataDirectory } from '../../core/swarm/servers/lost-volume';
 import { readRestoreState, resumeInterruptedRestore } from '../restore/in-place';
 import { UPGRADE_FILE_NAMES } from '../../core/migration/major-upgrade/journal';
 import { type KeptDataReport } from '../../core/model/protocol/major-upgrade';

@@ -19,7 +19,7 @@ import { WalConsistencyMonitor } from '../postgres/wal-consistency-monitor';
 import { allowSuperuserLogins, loadPoolerAddresses } from '../postgres/configuration';
 import { PoolerAdmission } from '../pooler-admission';
 import { WalSummarizerController } from '../postgres/wal-summarizer';
-import { hasNoDataDirectory } from '../../core/backups/restore/lost-volume';
+import { hasNoDataDirectory } from '../../core/swarm/servers/lost-volume';
 import { isVolumeRejected } from '../volume/startup';
 import { dataDirectory, probeFilePath } from '../volume/volume';
 import { isDiskHung } from '../../core/swarm/servers/disk-health';

@@ -4,7 +4,6 @@
  * reporting. In every state, the primary can fail, and any set of standbys can answer the roll call.
  */
 import { type PrimaryReport, type SyncStandbySet } from '../../../src/core/model/protocol';
-import { renderSynchronousStandbyNames } from '../../../src/core/availability/replication/sync';
 import {
   synchronousReplicationRules,
   syncOverrideRules,
@@ -15,6 +14,7 @@ import { type ClusterState } from '../../../src/core/model/state';
 import { withReport, withState } from '../../support/world';
 import { changesOf, clusterOf, elect, nextRecord, reportOf, withPostgres } from './cluster';
 import { memoize, subsetsOf, toggled, type Model } from './search';
+import { renderSynchronousStandbyNames } from '../../../src/core/model/sync-sets';
 
 /** Positions count commits. */
 interface Observable {

@@ -8,7 +8,6 @@ import {
   type PrimaryReport,
   type SyncStandbySet,
 } from '../../../src/core/model/protocol';
-import { renderSynchronousStandbyNames } from '../../../src/core/availability/replication/sync';
 import { leaseContractRules } from '../../../src/core/reconcile/rules/contract';
 import {
   synchronousReplicationRules,
@@ -28,6 +27,7 @@ import {
   withPostgres,
 } from './cluster';
 import { memoize, subsetsOf, toggled, type Model } from './search';
+import { renderSynchronousStandbyNames } from '../../../src/core/model/sync-sets';
 
 export interface ElectionState {
   readonly record: Partial<ClusterState>;

@@ -11,7 +11,6 @@ import {
 import { errorMessage } from '../../../src/core/base/errors';
 import { specRecordName } from '../../../src/core/base/names';
 import { type ClusterState } from '../../../src/core/model/state';
-import { type ConditionType } from '../../../src/core/reconcile/rules/rule';
 import { resolveFailureTargets } from '../../../src/core/reporting/what-if/failure-targets';
 import { predictFailureImpact } from '../../../src/core/reporting/what-if/what-if';
 import { type WorldEvent } from '../world/journal';
@@ -21,6 +20,7 @@ import { type World } from '../world/world';
 import { CONTAINER_REMOVED, POWER_LOST, type OpenFault } from './faults';
 import { PositionWitnesses } from './position-witnesses';
 import { promotionWarning } from '../../../src/cli/commands/promote';
+import { type ConditionType } from '../../../src/core/model/condition-result';
 
 /** The time within which writes must resume. It includes elections of Swarm and of the operators. */
 export const PROGRESS_MS = 90_000;

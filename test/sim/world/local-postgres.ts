@@ -10,7 +10,6 @@ import {
   reportSlowStandbys,
   trackPaces,
 } from '../../../src/core/availability/replication/slow-standbys';
-import { renderSynchronousStandbyNames } from '../../../src/core/availability/replication/sync';
 import { type ServerDetails } from '../../../src/adapters/postgres/observe';
 import { awaitWhileProgressing } from '../../../src/instance/postgres/checkpoint-progress';
 import {
@@ -24,6 +23,7 @@ import { type SimProcess } from '../kernel/process';
 import { controlDataOf, replayTimeline } from './control-data';
 import { type Postgres } from './postgres';
 import { lsnText } from './wal';
+import { renderSynchronousStandbyNames } from '../../../src/core/model/sync-sets';
 
 type Running = Extract<PostgresReport, { state: 'primary' | 'standby' }>;
 type Stopped = Extract<PostgresReport, { state: 'stopped' }>;

@@ -3,7 +3,6 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { OperatingError } from '../../../src/core/base/errors';
 import { findForkPoint } from '../../../src/core/postgres/timelines';
 import { compareLsn } from '../../../src/core/postgres/lsn';
-import { renderSynchronousStandbyNames } from '../../../src/core/availability/replication/sync';
 import { type Reason } from '../../../src/core/base/reasons';
 import { type Upstream } from '../../../src/core/postgres/replication-types';
 import { type LocalState } from '../../../src/instance/local-state';
@@ -22,6 +21,7 @@ import { preserveOutdatedWal } from './outdated-wal';
 import { type Data, type Postgres, type PostgresWorld } from './postgres';
 import { commonAncestor, lineageOf, lsnText } from './wal';
 import { findPrimaryTermWithIntactWal } from '../../../src/instance/rejoin/lossless';
+import { renderSynchronousStandbyNames } from '../../../src/core/model/sync-sets';
 
 export interface Performer {
   readonly world: PostgresWorld;

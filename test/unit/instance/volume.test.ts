@@ -6,7 +6,7 @@ import { existsSync, promises as files } from 'node:fs';
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { hasNoDataDirectory } from '../../../src/core/backups/restore/lost-volume';
+import { hasNoDataDirectory } from '../../../src/core/swarm/servers/lost-volume';
 import { expect } from 'chai';
 import { createSandbox } from 'sinon';
 import {

@@ -16,7 +16,7 @@ import { formatSize } from '../../base/quantities';
 import { type ServerView, type ClusterView } from '../../model/situation';
 import { type ClusterState } from '../../model/state';
 import { isPossiblyBehindSubscribers } from '../replication/subscribers';
-import { checkFailoverQuorum, getCommitHolders } from '../replication/sync';
+import { checkFailoverQuorum } from '../replication/sync';
 import { wasPromotedByHand } from './manual-timelines';
 import {
   findPendingPromotion,
@@ -25,6 +25,7 @@ import {
   isUnpromoted,
 } from './pending-promotion';
 import { lastKnownPrimaryPosition } from './primary-position';
+import { getCommitHolders } from '../../model/sync-sets';
 
 export interface FailoverCandidate {
   readonly server: ServerView;

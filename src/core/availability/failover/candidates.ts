@@ -19,7 +19,6 @@ import {
 import { type ServerView, type ClusterView } from '../../model/situation';
 import { type ClusterState } from '../../model/state';
 import { countMissingFailoverSlots } from '../replication/subscribers';
-import { getCommitHolders } from '../replication/sync';
 import { findLostConfirmation } from '../replication/confirmed';
 import { areEnoughPeersReporting } from './fencing-quorum';
 import { wasPromotedByHand } from './manual-timelines';
@@ -36,6 +35,7 @@ import {
   positionOf,
   type FailoverCandidate,
 } from './candidate-wal';
+import { getCommitHolders } from '../../model/sync-sets';
 
 export interface CandidateRejection {
   readonly server: string;

@@ -10,11 +10,11 @@ import { PROTOCOL_0_2_0, type LeaseContract } from '../../model/protocol';
 import { usesSharedStorage } from '../../swarm/storage/shared-storage';
 import { keepsRestarting, type ServerView, type ClusterView } from '../../model/situation';
 import { type ServerSpec } from '../../model/spec/spec';
-import { isInSyncSet } from '../replication/sync';
 import { isRetiring } from '../membership/removal';
 import { type ClusterState, type ContractHandshake } from '../../model/state';
 import { failoverPriority } from './priority';
 import { hasAutomaticFailover } from './two-managers';
+import { isInSyncSet } from '../../model/sync-sets';
 
 /** A server that has not reported for this long is removed from `LeaseContract.peers`. */
 const PEER_REPORT_TIMEOUT_MS = 60_000;

@@ -1,5 +1,5 @@
 /** Names the command that replaces a primary when the operator cannot do so safely. */
-import { hasNoDataDirectory } from '../../backups/restore/lost-volume';
+import { hasNoDataDirectory } from '../../swarm/servers/lost-volume';
 import { usesSharedStorage } from '../../swarm/storage/shared-storage';
 import {
   hasReportGracePeriodElapsed,

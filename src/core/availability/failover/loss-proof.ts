@@ -4,7 +4,6 @@
  * report.
  */
 import { listCommitDefaults } from '../replication/commit-defaults';
-import { getCommitHolders } from '../replication/sync';
 import { sharedDataOwner, usesSharedStorage } from '../../swarm/storage/shared-storage';
 import { type ClusterView } from '../../model/situation';
 import {
@@ -13,6 +12,7 @@ import {
 } from '../../model/spec/unprotected-commits';
 import { type DataLoss } from '../../model/state';
 import { hasReceivedCleanShutdown, type FailoverCandidate } from './candidate-wal';
+import { getCommitHolders } from '../../model/sync-sets';
 
 export type LosslessFailoverProof = 'clean-shutdown' | 'shared-storage' | 'synchronous';
 

@@ -6,7 +6,7 @@
 import { type ObservedNode } from '../../model/observation';
 import { isReplicatingAsConfigured } from '../replication/following';
 import { type ClusterView } from '../../model/situation';
-import { resolveNode } from '../../swarm/services/nodes';
+import { resolveNode } from '../../model/node-selection';
 import { findOperationBlocker } from '../operations/active';
 
 /** How long the topology must be unchanged before leadership is transferred. */

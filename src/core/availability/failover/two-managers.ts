@@ -3,7 +3,7 @@ import { type ObservedNode } from '../../model/observation';
 import { type ClusterView } from '../../model/situation';
 import { type Spec } from '../../model/spec/spec';
 import { type ClusterState } from '../../model/state';
-import { resolveNode } from '../../swarm/services/nodes';
+import { resolveNode } from '../../model/node-selection';
 import { isTemporarilyDemoted } from './swarm-lead';
 
 export const PAIR_CAVEAT =

@@ -3,7 +3,7 @@ import { getActiveDurability } from '../replication/durability';
 import { type ClusterView } from '../../model/situation';
 import { type SyncReplicationSpec } from '../../model/spec/spec';
 import { type SyncReplicationState } from '../../model/state';
-import { listRemainingStandbys } from './substitutes';
+import { listRemainingStandbys } from '../../swarm/servers/substitutes';
 import { isAnyUpdatePending } from './removal';
 import { pluralize } from '../../base/plural';
 

@@ -3,9 +3,9 @@
  * docs/development/decisions/023.
  */
 import { getActiveDurability } from '../replication/durability';
-import { listSyncSetMembers } from '../replication/sync';
 import { type ServerSpec, type Spec } from '../../model/spec/spec';
 import { type ClusterState, type Member } from '../../model/state';
+import { listSyncSetMembers } from '../../model/sync-sets';
 
 /** The port of a removed server that an earlier version did not record. Its service has the port. */
 const UNKNOWN_PORT = 0;

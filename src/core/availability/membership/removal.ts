@@ -17,7 +17,7 @@ import {
 } from '../../model/situation';
 import { hasServiceDrifted, isContainerBeingReplaced } from '../../swarm/services/drift';
 import { canHostServer, findPortHolder } from '../../swarm/servers/placement';
-import { countNeededStandbys, listSubstitutes } from './substitutes';
+import { countNeededStandbys, listSubstitutes } from '../../swarm/servers/substitutes';
 
 /** A removed server on a working node is considered lost after this long without a report. */
 const LOST_AFTER_MS = 60_000;

@@ -5,7 +5,10 @@
  * and therefore derives the same passwords and CA.
  */
 import { type VolumeTag } from '../../model/protocol';
-import { describeBootstrapRestore } from '../../backups/restore/bootstrap';
+import {
+  describeBootstrapRestore,
+  isRestoringFromOwnBackup,
+} from '../../backups/restore/bootstrap';
 import { hasRetentionRules } from '../../backups/retention/pruning';
 import { type Spec, type SpecRecord } from '../../model/spec/spec';
 import { type ClusterState, type UpgradeMemory, type ClusterIdentity } from '../../model/state';
@@ -100,9 +103,6 @@ export const withIdentity = (state: ClusterState, identity: ClusterIdentity): Cl
   incarnation: state.uid,
   predecessor: identity,
 });
-
-export const isRestoringFromOwnBackup = ({ cluster, bootstrap }: Spec): boolean =>
-  bootstrap?.restore?.remoteOf === cluster;
 
 /**
  * Whether the cluster is being recovered but its spec names no source to recover from. The original

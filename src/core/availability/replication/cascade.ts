@@ -25,7 +25,6 @@ import {
   type ClusterView,
 } from '../../model/situation';
 import { hasDelayedReplay } from '../../model/delayed-standby';
-import { listSyncSetMembers } from './sync';
 import {
   getUpstreamChain,
   nearestUsableUpstream,
@@ -35,6 +34,7 @@ import {
 import { describeDiskFault, hasPersistentDiskFault } from '../../swarm/servers/disk-health';
 import { findPortHolder } from '../../swarm/servers/placement';
 import { pluralize } from '../../base/plural';
+import { listSyncSetMembers } from '../../model/sync-sets';
 
 /** How long a standby must stream without interruption before it is used as an upstream. */
 export const UPSTREAM_STABILIZATION_MS = 20_000;

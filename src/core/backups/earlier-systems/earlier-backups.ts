@@ -6,7 +6,7 @@ import { type ClusterView, type ServerView } from '../../model/situation';
 import { type EarlierBackup } from '../../model/protocol/major-upgrade';
 import { formatCount } from '../../base/plural';
 import { type RetiredSystem } from '../../model/types/major-upgrade';
-import { isOfferedToPeers, listUnsharedEarlierBackups } from './unshared-backups';
+import { isOfferedToPeers, listUnsharedEarlierBackups } from '../../model/unshared-backups';
 
 export interface EarlierBackupStatus extends EarlierBackup {
   readonly on: readonly string[];

@@ -7,11 +7,11 @@ import { hasDelayedReplay } from '../../model/delayed-standby';
 import { isStreaming, type ServerView, type ClusterView } from '../../model/situation';
 import { WAL_POSITION_MAX_AGE_MS } from './positions';
 import { type UploadContext } from '../../model/protocol/off-site-report';
-import { isRestoringFromOwnBackup } from '../../availability/recovery-files/identity';
 import { type Spec } from '../../model/spec/spec';
 import { PROTOCOL_0_4_0 } from '../../model/protocol';
 import { hasPlaceholder } from '../../swarm/storage/archive-disk';
 import { usesExtendedOffSiteSettings } from './spec';
+import { isRestoringFromOwnBackup } from '../restore/bootstrap';
 
 /**
  * How long a failure is tolerated before another server takes over the uploads. Switching is

@@ -13,6 +13,7 @@ import { archiveVolumeName } from '../../base/names';
 import { describeRecoveryTarget, parseRecoveryTarget, type RecoveryTargetDocument } from './target';
 import { type BootstrapRestoreConfig } from '../../model/types/restore';
 import { type Reason } from '../../base/reasons';
+import { type Spec } from '../../model/spec/spec';
 
 /** The errors for which retrying a restore cannot help until a user changes something. */
 export const RESTORE_REFUSALS: readonly Reason[] = [
@@ -174,3 +175,6 @@ function volumeOf({ from, server, volume }: Partial<SourceDraft>): string | unde
   if (volume !== undefined) return volume;
   return from === undefined || server === undefined ? undefined : archiveVolumeName(from, server);
 }
+
+export const isRestoringFromOwnBackup = ({ cluster, bootstrap }: Spec): boolean =>
+  bootstrap?.restore?.remoteOf === cluster;

@@ -3,12 +3,12 @@
  * source needs, and its scheduled jobs would act on other systems a second time. Both are therefore
  * held until the user declares that the copy replaces the original.
  */
-import { withoutSchedulers } from '../../migration/import/settings';
 import { userParameters } from '../../databases/settings';
 import { type InstanceSettings } from '../../model/protocol';
 import { type ClusterView } from '../../model/situation';
 import { type Spec } from '../../model/spec/spec';
 import { type ClusterState } from '../../model/state';
+import { withoutSchedulers } from '../../databases/schedulers';
 
 export const replacesOriginal = ({ bootstrap }: Spec): boolean =>
   bootstrap?.replacesOriginal ?? bootstrap?.restore?.lostAt !== undefined;

@@ -1,5 +1,4 @@
 /** Adds the steps of a major upgrade to a server's assignment. */
-import { listUsableBackups } from '../../reporting/conditions/recovery';
 import { type AssignedTask, type Assignment } from '../../model/protocol';
 import { type ClusterView, type ServerView } from '../../model/situation';
 import { hasRetiredArchiveExpired, isUndoneSystem } from '../../backups/earlier-systems/expiry';
@@ -18,6 +17,7 @@ import { findOffSiteCatalogue } from '../../backups/off-site/status';
 import { type Upstream } from '../../postgres/replication-types';
 import { effectiveOffSiteRetention, withTiersAsWindow } from '../../backups/retention/off-site';
 import { hasEarlierDump } from '../../backups/earlier-systems/earlier-backups';
+import { listUsableBackups } from '../../backups/usable';
 
 /** `upstream` returns the primary's connection details. */
 export function withMajorUpgrade(

@@ -17,13 +17,13 @@ import {
   type ClusterView,
   type ServerView,
 } from '../../model/situation';
-import { type NewTermSettings } from '../../reconcile/transitions/major-upgrade';
 import { hasPersistentDiskFault } from '../../swarm/servers/disk-health';
 import { findDataVolumeProblem } from '../../swarm/servers/volume';
 import { type Lsn } from '../../postgres/lsn';
 import { findUndoCopyFailure, isMakingUndoCopies, listLinkedServers } from './linking';
 import { canAcknowledgeCommits } from '../../availability/replication/sync';
 import { isInUpdateWindow } from '../../swarm/services/image';
+import { type NewTermSettings } from '../../model/major-upgrade-task';
 
 export type StartedTask = MajorUpgradeTask & { readonly attempt: UpgradeAttempt };
 

@@ -1,7 +1,6 @@
 /** Decides whether an upgrade may begin, be accepted or be undone. */
 import { isUploadSuspended } from '../../backups/off-site/uploader';
 import { isRecomputed, mergeNameLists } from './recomputation';
-import { listUsableBackups } from '../../reporting/conditions/recovery';
 import { failoverPriority } from '../../availability/failover/priority';
 import { listOperations } from '../../availability/operations/active';
 import { describeOperation, findWait } from '../../availability/operations/conflicts';
@@ -25,6 +24,7 @@ import { PROTOCOL_0_4_0, type Report } from '../../model/protocol';
 import { type WalPosition } from '../../postgres/replication-types';
 import { getDataPosition, isWalEndReportPending } from '../../model/data-position';
 import { findLinkingDelay, listCurrentStandbys } from './linking';
+import { listUsableBackups } from '../../backups/usable';
 
 export interface UpgradeBlocker {
   readonly because: string;

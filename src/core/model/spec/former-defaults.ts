@@ -3,7 +3,6 @@
  * current ones would disconnect its clients or delete its backups. Such defaults are written into a
  * copy of the cluster file, so that nothing else needs to know about them.
  */
-import { DEFAULT_SCHEDULE } from '../../reconcile/cluster-file/defaults';
 import { readSpecDraft } from './draft';
 import { DEFAULTS, type PostgresCluster } from './generated';
 import { choosePublishedPorts } from './published-ports';
@@ -86,3 +85,5 @@ export function listCurrentDefaultLines(record: SpecRecord): readonly string[] {
     ...(backup.length === 0 ? [] : [`backup: { ${backup.join(', ')} }`]),
   ];
 }
+
+export const DEFAULT_SCHEDULE = { name: 'nightly', schedule: '0 2 * * *' } as const;

@@ -2,7 +2,6 @@
  * Checks that a spec can deliver the availability and durability it requests, given its number of
  * standbys, failover candidates and synchronous replication settings.
  */
-import { formatParameterValue } from './defaults';
 import {
   checkDelayedStandbys,
   declaresDelayedStandby,
@@ -21,6 +20,7 @@ import { findClosestMatch } from '../../base/suggestions';
 import { checkUpstreams } from './upstream-checks';
 import { describeUnsafeCommitMode } from '../../model/spec/unprotected-commits';
 import { pluralize } from '../../base/plural';
+import { formatParameterValue } from '../../databases/parameter-values';
 
 /** Validates `replication` and `failover` against the declared servers. */
 export function checkHighAvailabilitySpec(spec: SpecDraft): ValidationFinding[] {

@@ -35,7 +35,7 @@ import { checkRolesAndDatabases } from '../../databases/declared-checks';
 import { checkHba } from '../../databases/access/hba';
 import { checkLogicalReplication } from '../../databases/logical-checks';
 import { networkName, POSTGRES_PORT, serviceName } from '../../base/names';
-import { parseNodeSelector, resolveNode } from '../../swarm/services/nodes';
+import { parseNodeSelector, resolveNode } from '../../model/node-selection';
 import { type ObservedNode } from '../../model/observation';
 import { checkParameters } from '../../databases/parameters';
 import { checkResources } from './resource-checks';

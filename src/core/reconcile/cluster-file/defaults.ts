@@ -2,7 +2,7 @@
  * Converts a validated document to a spec. Applies defaults, converts durations to milliseconds and
  * sizes to bytes, and normalizes ordering.
  */
-import { parseNodeSelector } from '../../swarm/services/nodes';
+import { parseNodeSelector } from '../../model/node-selection';
 import { FIRST_CANDIDATE_SUBNET } from './free-subnet';
 import {
   DEFAULTS,
@@ -35,13 +35,10 @@ import type {
   Spec,
   UpdateSpec,
 } from '../../model/spec/spec';
-import { withPreloadedExtensions } from '../../model/spec/preloading';
+import { withPreloadedExtensions } from '../../databases/preloading';
 import { DEFAULT_DISK_TIMEOUT_MS } from '../../swarm/servers/disk-health';
-
-/** A parameter value as written in `spec.postgres.parameters`. */
-export type ParameterValue = string | number | boolean;
-
-export const DEFAULT_SCHEDULE = { name: 'nightly', schedule: '0 2 * * *' } as const;
+import { type ParameterValue, formatParameterValue } from '../../databases/parameter-values';
+import { DEFAULT_SCHEDULE } from '../../model/spec/former-defaults';
 
 type BackupDocument = NonNullable<PostgresCluster['spec']['backup']>;
 
@@ -380,12 +377,6 @@ function backupOf({
           drill: { schedule: null, query: null, server: null, ...DEFAULTS.backup.drill, ...drill },
         }),
   };
-}
-
-/** Formats a value for PostgreSQL. YAML booleans become `on` or `off`. */
-export function formatParameterValue(value: ParameterValue): string {
-  if (typeof value === 'boolean') return value ? 'on' : 'off';
-  return String(value);
 }
 
 const compare = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);

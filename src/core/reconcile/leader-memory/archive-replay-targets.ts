@@ -6,8 +6,8 @@
 import { type Lsn } from '../../postgres/lsn';
 import { hasReached, positionAt, type WalSource } from '../../postgres/position';
 import { type Report, type StandbyReport } from '../../model/protocol';
-import { omitKey } from './streams';
 import { parseWalFileName } from '../../backups/archive/wal-files';
+import { omitKey } from '../../base/objects';
 
 interface ReplayTarget {
   readonly lsn: Lsn;

@@ -1,5 +1,6 @@
 /** Tracks how long each standby has been streaming without interruption. */
 import { type Report } from '../../model/protocol';
+import { omitKey } from '../../base/objects';
 
 /** Maps each standby's name to the time at which it started streaming. */
 export type StreamingStartTimes = Readonly<Record<string, number>>;
@@ -20,9 +21,3 @@ export function updateStreamingStartTimes(
     streaming.map((standby) => [standby.server, before[standby.server] ?? nowMs]),
   );
 }
-
-export const omitKey = <T>(
-  all: Readonly<Record<string, T>>,
-  name: string,
-): Readonly<Record<string, T>> =>
-  name in all ? Object.fromEntries(Object.entries(all).filter(([each]) => each !== name)) : all;

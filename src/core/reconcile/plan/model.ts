@@ -23,10 +23,10 @@ import { type ServerView, type ClusterSnapshot, type ClusterView } from '../../m
 import { buildClusterView } from '../build-view';
 import { type ReconcileStep } from '../../model/steps';
 import { chooseUpstream } from '../../availability/replication/cascade';
-import { renderSynchronousStandbyNames } from '../../availability/replication/sync';
 import { serviceName } from '../../base/names';
 import { readPlacement } from '../../swarm/servers/placement';
 import { activeRestartId } from '../../availability/restarts/gate';
+import { renderSynchronousStandbyNames } from '../../model/sync-sets';
 
 /** The system identifier of a database cluster that the model has initialised. */
 const NEW_SYSTEM_IDENTIFIER = '7000000000000000001';

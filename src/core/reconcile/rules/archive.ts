@@ -12,9 +12,10 @@ import {
 import { formatDuration } from '../../base/quantities';
 import { type ClusterView } from '../../model/situation';
 import { clearArchivePause } from '../transitions/maintenance';
-import { buildStateUpdateSteps, rule, type FailedCondition, type Rule } from './rule';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { type Reason } from '../../base/reasons';
 import { pluralize } from '../../base/plural';
+import { type FailedCondition } from '../../model/condition-result';
 
 /**
  * How long archiving must keep failing before the failure is reported. Brief failures are ignored

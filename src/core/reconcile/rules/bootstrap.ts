@@ -21,7 +21,7 @@ import { hasServiceDrifted, isContainerBeingReplaced } from '../../swarm/service
 import { usesSharedStorage } from '../../swarm/storage/shared-storage';
 import { type ClusterState } from '../../model/state';
 import { beginInitialization, recordInitialPrimary } from '../transitions/roles';
-import { buildStateUpdateSteps, rule, type FailedCondition, type Rule } from './rule';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { describeUnresponsiveServer, isServerStuck } from '../../swarm/servers/unresponsive';
 import {
   getDataPosition,
@@ -34,6 +34,7 @@ import { canImport, describeImport } from '../../migration/import/spec';
 import { withImportTask } from '../../model/import-task';
 import { type Spec } from '../../model/spec/spec';
 import { type Reason } from '../../base/reasons';
+import { type FailedCondition } from '../../model/condition-result';
 
 const notReady = (reason: Reason): FailedCondition => ({ type: 'Ready', reason });
 

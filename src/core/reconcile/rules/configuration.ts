@@ -29,7 +29,7 @@ import {
   hasServiceDrifted,
   isContainerBeingReplaced,
 } from '../../swarm/services/drift';
-import { buildStateUpdateSteps, rule, type FailedCondition, type Rule } from './rule';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { deferredParameters, pendingRestartParameters } from '../../availability/restarts/pending';
 import { findReplacementBlocker, findUpdateBlocker } from '../../availability/restarts/gate';
 import { findInPlaceReason } from '../../availability/restarts/unreplicated';
@@ -39,6 +39,7 @@ import { isReplicatingAsConfigured } from '../../availability/replication/follow
 import { hasImageCheckFailed } from '../../swarm/services/image-checks';
 import { findServerStartObstacle } from '../../swarm/services/start-obstacle';
 import { type Reason } from '../../base/reasons';
+import { type FailedCondition } from '../../model/condition-result';
 
 const notApplied = (reason: Reason): FailedCondition => ({ type: 'UpToDate', reason });
 

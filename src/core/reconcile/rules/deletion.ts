@@ -12,7 +12,8 @@ import {
   type ObservedTask,
 } from '../../model/observation';
 import { type ServerView, type ClusterView } from '../../model/situation';
-import { rule, type FailedCondition, type Rule } from './rule';
+import { rule, type Rule } from './rule';
+import { type FailedCondition } from '../../model/condition-result';
 
 const deleting: FailedCondition = { type: 'Ready', reason: 'Deleting' };
 

@@ -6,10 +6,11 @@ import { usesSharedStorage } from '../../swarm/storage/shared-storage';
 import { formatSize } from '../../base/quantities';
 import { serverArchiveLocation, serverDataLocation } from '../../model/spec/volumes';
 import { type ServerView, type ClusterView } from '../../model/situation';
-import { rule, type ConditionType, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 import { findServersWithAbandonedSlots } from '../../availability/replication/abandoned-slots';
 import { type Reason } from '../../base/reasons';
 import { type VolumeSpace } from '../../model/types/storage';
+import { type ConditionType } from '../../model/condition-result';
 
 interface LowSpaceVolume {
   readonly server: ServerView;

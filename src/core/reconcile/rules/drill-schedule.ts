@@ -1,7 +1,7 @@
 /**
  * Rules for scheduled restore drills. As with backups, a single run makes up for all missed runs.
  */
-import { type CronSchedule, nextCronOccurrence } from '../../backups/schedule';
+import { type CronSchedule, nextCronOccurrence } from '../../model/cron';
 import { DRILL_RECOVERY_TARGET } from '../../backups/restore/scratch-restore';
 import { type ClusterView } from '../../model/situation';
 import { type ScheduleState } from '../../model/state';

@@ -6,7 +6,7 @@ import { type ObservedService, type ObservedTask } from '../../model/observation
 import { PROTOCOL_0_2_0, PROTOCOL_0_3_0 } from '../../model/protocol';
 import { type ServerView, type ClusterView } from '../../model/situation';
 import { type DesiredService } from '../../model/steps';
-import { resolveNode } from '../../swarm/services/nodes';
+import { resolveNode } from '../../model/node-selection';
 import {
   isPinnedToNode,
   listEndpointServers,
@@ -19,11 +19,12 @@ import {
   isContainerBeingReplaced,
 } from '../../swarm/services/drift';
 import { findProxySubnet } from '../../swarm/services/proxy-network';
-import { rule, type FailedCondition, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 import { isAwaitingImage } from '../../swarm/services/image-checks';
 import { findStartObstacle } from '../../swarm/services/start-obstacle';
 import { type Reason } from '../../base/reasons';
 import { findTaskError, listTaskDifferences } from '../../swarm/services/tasks';
+import { type FailedCondition } from '../../model/condition-result';
 
 const notReady = (reason: Reason): FailedCondition => ({ type: 'EndpointReady', reason });
 

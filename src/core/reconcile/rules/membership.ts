@@ -11,12 +11,12 @@ import {
   hadOnlyCopies,
 } from '../../availability/membership/removal';
 import { findOperationBlocker } from '../../availability/operations/active';
-import { isInSyncSet } from '../../availability/replication/sync';
 import { type ClusterView, type ServerView } from '../../model/situation';
 import { type ClusterState, type Member } from '../../model/state';
 import { releaseMember } from '../transitions/members';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { chooseDurability } from '../../availability/membership/durability';
+import { isInSyncSet } from '../../model/sync-sets';
 
 function toMember(server: ServerView, view: ClusterView): Member {
   const { name, spec, report, isRemoved } = server;

@@ -31,7 +31,7 @@ import {
   findReplacementBlocker,
   isRestartRequested,
 } from '../../availability/restarts/gate';
-import { rule, type FailedCondition, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 import { isImageMissing } from '../../swarm/servers/unresponsive';
 import { type ServiceDrift, findServiceDrifts } from '../../swarm/services/drift';
 import { isAwaitingImage } from '../../swarm/services/image-checks';
@@ -40,6 +40,7 @@ import { findPendingNode } from '../../swarm/servers/placement';
 import { type Reason } from '../../base/reasons';
 import { pluralize } from '../../base/plural';
 import { publishesServerPorts } from '../../model/spec/published-ports';
+import { type FailedCondition } from '../../model/condition-result';
 
 const notReady = (reason: Reason): FailedCondition => ({ type: 'ObjectsReady', reason });
 

@@ -10,7 +10,7 @@ import { type WalPosition } from '../../postgres/replication-types';
 import { usesSharedStorage } from '../../swarm/storage/shared-storage';
 import { type ServerView, type ClusterView } from '../../model/situation';
 import { findSubscriptionsAtRisk } from '../../availability/replication/lost-changes';
-import { canAcknowledgeCommits, describeSyncSet } from '../../availability/replication/sync';
+import { canAcknowledgeCommits } from '../../availability/replication/sync';
 import {
   type ClusterState,
   type LastRoleChange,
@@ -27,6 +27,7 @@ import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { syncStateForNewPrimary } from '../../availability/replication/sync-candidates';
 import { recordDataLossAssessment } from '../transitions/losses';
 import { isPrimaryNodeDown } from '../../availability/failover/primary-failure';
+import { describeSyncSet } from '../../model/sync-sets';
 
 export interface ActiveRoleChange {
   readonly change: RoleChange;

@@ -32,7 +32,7 @@ import {
   listInterimPrimaries,
 } from '../../availability/membership/interim-primary';
 import { findPortHolder, findPortSuccessor } from '../../swarm/servers/placement';
-import { mustReleasePort } from '../../availability/membership/port-release';
+import { mustReleasePort } from '../../swarm/servers/port-release';
 import { findUncopiedFiles, isFailing } from '../../availability/membership/removal';
 import {
   activePrimaryOverride,

@@ -1,7 +1,7 @@
 /** Rules for an in-place restore. Its phases are described in `core/model/types/restore.ts`. */
 import { initialLeaseContract } from '../../availability/failover/contract';
 import { describeLastResort } from '../../availability/failover/forced-promotion';
-import { hasNoDataDirectory } from '../../backups/restore/lost-volume';
+import { hasNoDataDirectory } from '../../swarm/servers/lost-volume';
 import { describeRecoveryTarget } from '../../backups/restore/target';
 import {
   type InPlaceRestoreRequest,

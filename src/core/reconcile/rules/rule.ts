@@ -9,7 +9,7 @@ import { type WriteStateRecordStep, type ReconcileStep } from '../../model/steps
 import { describeServerStates, describeSpecSource } from '../history';
 import { appendClusterEvent } from '../transitions/roles';
 import { advanceTermHistory } from '../../availability/outdated-state/lineage';
-import { type Reason } from '../../base/reasons';
+import { type FailedCondition } from '../../model/condition-result';
 
 export type RuleSection =
   | 'deletion'
@@ -56,41 +56,6 @@ export interface RuleOutcome {
   /** The condition that becomes False while the rule matches. */
   readonly condition: FailedCondition | null;
 }
-
-export interface FailedCondition {
-  readonly type: ConditionType;
-  /** A stable CamelCase identifier. */
-  readonly reason: Reason;
-}
-
-/**
- * The cluster's condition types. Rules can only set a condition to `False`. A condition becomes
- * `True` only when its health check passes (see ../conditions).
- */
-export type ConditionType =
-  | 'Ready'
-  | 'ObjectsReady'
-  | 'ServersReady'
-  | 'Synchronous'
-  | 'EndpointReady'
-  | 'DatabasesReady'
-  | 'WalArchived'
-  | 'OffSiteCopy'
-  | 'RecoveryWindow'
-  | 'RestoreDrill'
-  | 'BackupRecent'
-  | 'DataVolume'
-  | 'ArchiveVolume'
-  | 'Collations'
-  | 'UpToDate'
-  | 'PrimaryAsDeclared'
-  | 'SpecValid'
-  | 'SourceFollowed'
-  | 'CertificateValid'
-  | 'WorkersHealthy'
-  | 'ClientsServed'
-  | 'TransactionAge'
-  | 'DataIntact';
 
 interface Definition<Found> {
   readonly id: string;

@@ -3,7 +3,7 @@
  * backup is still taken if there is no operator leader at the scheduled time. A single backup
  * makes up for all missed runs.
  */
-import { countDueCronRuns, nextCronOccurrence, type DueCronRuns } from '../../backups/schedule';
+import { countDueCronRuns, nextCronOccurrence, type DueCronRuns } from '../../model/cron';
 import { type ScheduleFailure } from '../../model/types/backup';
 import { type ClusterView } from '../../model/situation';
 import { type ScheduleSpec } from '../../model/spec/spec';

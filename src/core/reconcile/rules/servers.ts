@@ -16,7 +16,7 @@ import {
   findSharedStorageTakeoverBlocker,
 } from '../../swarm/storage/shared-storage';
 import { recordVolume } from '../transitions/roles';
-import { buildStateUpdateSteps, rule, type FailedCondition, type Rule } from './rule';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { describeUnresponsiveServer } from '../../swarm/servers/unresponsive';
 import {
   findDataVolumeProblem,
@@ -28,6 +28,7 @@ import { describeDiskFault } from '../../swarm/servers/disk-health';
 import { isReportingFromItsNode } from '../../swarm/servers/placement';
 import { isJoining, SERVER_JOINING_REASON } from '../../availability/restarts/planned-work';
 import { type Reason } from '../../base/reasons';
+import { type FailedCondition } from '../../model/condition-result';
 
 const notReady = (reason: Reason): FailedCondition => ({ type: 'ServersReady', reason });
 

@@ -17,18 +17,15 @@ import { type ClusterView } from '../../model/situation';
 import { type SyncReplicationSpec } from '../../model/spec/spec';
 import { type ClusterState, type SyncReplicationState } from '../../model/state';
 import {
-  describeSyncSet,
   getAssumedSyncSet,
-  getCommitHolders,
   initialSyncState,
-  isSameSyncSet,
   isSyncOverridden,
   nextSyncStep,
   raisedSyncSet,
   type SyncStep,
 } from '../../availability/replication/sync';
 import { setSyncState } from '../transitions/roles';
-import { buildStateUpdateSteps, rule, type FailedCondition, type Rule } from './rule';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import {
   eligibleSyncStandbys,
   isInReconnectGracePeriod,
@@ -42,6 +39,8 @@ import { isContainerBeingReplaced } from '../../swarm/services/drift';
 import { isChangingNode } from '../../swarm/servers/placement';
 import { type Reason } from '../../base/reasons';
 import { formatCount, pluralize } from '../../base/plural';
+import { type FailedCondition } from '../../model/condition-result';
+import { describeSyncSet, getCommitHolders, isSameSyncSet } from '../../model/sync-sets';
 
 const notSynchronous = (reason: Reason): FailedCondition => ({ type: 'Synchronous', reason });
 

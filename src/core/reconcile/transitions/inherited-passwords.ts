@@ -7,12 +7,10 @@ import { type LoginRotation, type LoginRotations } from '../../postgres/types';
 import { type ClusterView } from '../../model/situation';
 import { type Spec } from '../../model/spec/spec';
 import { type ClusterState, type ClusterIdentity } from '../../model/state';
-import {
-  isRestoringFromOwnBackup,
-  selectUpgradeMemory,
-} from '../../availability/recovery-files/identity';
+import { selectUpgradeMemory } from '../../availability/recovery-files/identity';
 import { type InstanceSettings } from '../../model/protocol';
 import { acceptMajorUpgrade } from './major-upgrade';
+import { isRestoringFromOwnBackup } from '../../backups/restore/bootstrap';
 
 const restoresOwnData = (spec: Spec, { predecessor }: ClusterState): boolean =>
   isRestoringFromOwnBackup(spec) || predecessor?.recovery !== undefined;

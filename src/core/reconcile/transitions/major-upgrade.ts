@@ -1,5 +1,5 @@
 /** State transitions for a major upgrade. The phases are described in `model/types/major-upgrade.ts`. */
-import { isRetiredSystem } from '../../model/major-upgrade-task';
+import { isRetiredSystem, type NewTermSettings } from '../../model/major-upgrade-task';
 import {
   type MajorUpgradeTask,
   type OriginalData,
@@ -21,9 +21,6 @@ import { type EarlierCopies } from '../../model/protocol/off-site-report';
 import { RECONNECTION_MS } from '../../model/types/backup';
 
 const MAX_RETIRED_SYSTEMS = 8;
-
-/** The replication settings of a primary that has no standby yet. */
-export type NewTermSettings = Pick<ClusterState, 'contract' | 'sync'>;
 
 function omit<T extends object, Key extends keyof T>(value: T, ...keys: Key[]): Omit<T, Key> {
   const kept = Object.entries(value).filter(([key]) => !keys.includes(key as Key));

@@ -12,7 +12,7 @@ import {
 } from '../../availability/failover/contract';
 import { markImportAfterFailover } from '../../model/import-task';
 import { type LeaseContract, type VolumeTag } from '../../model/protocol';
-import { coversOnlyThisTerm, getCommitHolders } from '../../availability/replication/sync';
+import { coversOnlyThisTerm } from '../../availability/replication/sync';
 import {
   MAX_STORED_EVENTS,
   type ClusterEvent,
@@ -26,6 +26,7 @@ import {
 import { truncate } from '../../base/truncate';
 import { summarizeDataLossForTerms } from '../../availability/failover/data-loss';
 import { cancelOperations } from './cancellation';
+import { getCommitHolders } from '../../model/sync-sets';
 
 /** Appends an event to the history, dropping the oldest events beyond `MAX_STORED_EVENTS`. */
 export function appendClusterEvent(

@@ -1,5 +1,4 @@
 /** Condition checks for the primary and for replication. */
-import { describeSyncSet } from '../../availability/replication/sync';
 import { isReplicatingAsConfigured } from '../../availability/replication/following';
 import { usesSharedStorage } from '../../swarm/storage/shared-storage';
 import { type ClusterView, type ServerView } from '../../model/situation';
@@ -15,6 +14,7 @@ import {
   type ConditionCheckResult,
 } from '../../model/condition-result';
 import { type Reason } from '../../base/reasons';
+import { describeSyncSet } from '../../model/sync-sets';
 
 export const checkReady: ConditionCheck = (view, context) => {
   const { change } = view.state;

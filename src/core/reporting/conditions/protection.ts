@@ -3,7 +3,7 @@ import { isPhysicalBackup } from '../../backups/backup';
 import { findTemporaryFailoverObstacle } from '../../availability/failover/readiness';
 import { hasDelayedReplay } from '../../model/delayed-standby';
 import { type ClusterView, type ServerView } from '../../model/situation';
-import { listUsableBackups } from './recovery';
+import { listUsableBackups } from '../../backups/usable';
 
 export interface MissingProtection {
   readonly message: string;

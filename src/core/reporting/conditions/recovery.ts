@@ -2,14 +2,12 @@
 import { selectBestRecoveryWindow } from '../../backups/archive/window-report';
 import { type RecoveryWindowReport } from '../../model/types/archive';
 import { SCHEDULE_OVERDUE_THRESHOLD_MS } from '../../backups/health';
-import { type BackupSummary } from '../../model/types/backup';
 import { type Report } from '../../model/protocol';
 import { findOffSiteProblem } from '../../backups/off-site/status';
 import { type ClusterView } from '../../model/situation';
 import {
   ARCHIVE_CONTENTS_MEASUREMENT,
   checkRunningServers,
-  isMeasurementFresh,
   checkBackupListStaleness,
   requireFreshMeasurement,
 } from '../../model/evidence';
@@ -23,21 +21,7 @@ import {
   type ConditionCheck,
   type ConditionCheckResult,
 } from '../../model/condition-result';
-
-/** Returns the reports from servers that have recently read their archive volume. */
-const readableArchives = ({ servers }: ClusterView): readonly Report[] =>
-  servers
-    .flatMap(({ report }) => report ?? [])
-    .filter((report) => isMeasurementFresh(report, ARCHIVE_CONTENTS_MEASUREMENT));
-
-/** Returns the backups that are known to exist and are neither damaged nor unverified. */
-export const listUsableBackups = (view: ClusterView): readonly BackupSummary[] =>
-  readableArchives(view)
-    .filter((report) => checkBackupListStaleness(report) === null)
-    .flatMap(({ backups }) => backups)
-    .filter(
-      ({ verification, isUnverified }) => verification?.problem == null && isUnverified !== true,
-    );
+import { readableArchives, listUsableBackups } from '../../backups/usable';
 
 export const checkBackupRecent: ConditionCheck = (view) => {
   const newest = listUsableBackups(view)

@@ -1,6 +1,6 @@
 /** Short headlines that the CLI and the web UI show for failed conditions. */
-import { type ConditionType } from '../../reconcile/rules/rule';
 import { type Reason } from '../../base/reasons';
+import { type ConditionType } from '../../model/condition-result';
 
 interface Headlines {
   /** What the condition checks, as a noun phrase. */

@@ -2,10 +2,10 @@
  * Converts check results to conditions, applying the grace period and recording when each status
  * changed.
  */
-import { type ConditionType } from '../../reconcile/rules/rule';
 import { type ClusterSnapshot } from '../../model/situation';
 import { type EvaluatedCondition } from './verdicts';
 import { type Reason } from '../../base/reasons';
+import { type ConditionType } from '../../model/condition-result';
 
 export interface Condition {
   readonly type: ConditionType;

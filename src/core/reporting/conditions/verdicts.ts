@@ -1,7 +1,6 @@
 /** Evaluates all cluster conditions, independently of which rule produced the current decision. */
 import { collectRuleFindings, type Decision } from '../../reconcile/decide';
 import { errorMessage } from '../../base/errors';
-import { type ConditionType } from '../../reconcile/rules/rule';
 import { type ClusterView } from '../../model/situation';
 import { checkClientsServed, checkDataIntact, checkTransactionAge } from './activity';
 import {
@@ -34,6 +33,7 @@ import {
   type ConditionCheckContext,
   type OperatorProblems,
   type ConditionCheckResult,
+  type ConditionType,
 } from '../../model/condition-result';
 import { checkWorkersHealthy } from './workers';
 

@@ -2,7 +2,6 @@
 import { PROCESS_STOPPED_REASON } from '../../databases/activity/hang';
 import { type ClusterView, type ServerView } from '../../model/situation';
 import { checkBackupListStaleness, checkRunningServers } from '../../model/evidence';
-import { listUsableBackups } from './recovery';
 import { currentLayout } from '../what-if/quorum-loss';
 import { buildQuorumWarning } from '../what-if/quorum-warning';
 import { describeLeftoverRoles } from '../../databases/declared-messages';
@@ -16,6 +15,7 @@ import { describePendingRetention } from '../../backups/retention/active-policy'
 import { type PostgresCluster } from '../../model/spec/generated';
 import { PROTOCOL_0_6_0 } from '../../model/protocol';
 import { type Reason } from '../../base/reasons';
+import { listUsableBackups } from '../../backups/usable';
 
 export interface ClusterWarning {
   readonly reason: Reason;

@@ -5,7 +5,7 @@ import {
   findSwarmLeaderOnPrimaryNode,
 } from '../../availability/failover/swarm-lead';
 import { type Spec } from '../../model/spec/spec';
-import { resolveNode } from '../../swarm/services/nodes';
+import { resolveNode } from '../../model/node-selection';
 import { type DiagnosticData, type EngineDiagnostics, type NodeDiagnostics } from './diagnostics';
 import { joinWithAnd, type DoctorFinding } from '../../model/doctor-finding';
 import { currentLayout } from '../what-if/quorum-loss';

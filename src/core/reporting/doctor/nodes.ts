@@ -1,5 +1,5 @@
 /** Checks for unavailable nodes, duplicate host names and differences between nodes. */
-import { resolveNode } from '../../swarm/services/nodes';
+import { resolveNode } from '../../model/node-selection';
 import { type Spec } from '../../model/spec/spec';
 import { isNewerVersion } from '../../base/versions';
 import { MIN_DOCKER_VERSION } from './engine';

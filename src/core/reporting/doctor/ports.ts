@@ -1,7 +1,7 @@
 /** Checks for conflicts between server ports and other ports published on the same nodes. */
 import { DEFAULTS } from '../../model/spec/generated';
 import { serviceName } from '../../base/names';
-import { resolveNode } from '../../swarm/services/nodes';
+import { resolveNode } from '../../model/node-selection';
 import { type Spec } from '../../model/spec/spec';
 import {
   type ContainerDiagnostics,

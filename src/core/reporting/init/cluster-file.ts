@@ -2,8 +2,8 @@
 import { type OffSiteFields } from './off-site';
 import { type NewClusterPlan, type PlannedNode } from './plan';
 import { applicationNetworkName, endpointAlias } from '../../base/names';
-import { DEFAULT_SCHEDULE } from '../../reconcile/cluster-file/defaults';
 import { DEFAULTS } from '../../model/spec/generated';
+import { DEFAULT_SCHEDULE } from '../../model/spec/former-defaults';
 
 export interface InitChoices {
   readonly offSite?: OffSiteFields;

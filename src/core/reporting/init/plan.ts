@@ -5,7 +5,7 @@ import { OperatingError } from '../../base/errors';
 import { DEFAULTS } from '../../model/spec/generated';
 import { type Spec } from '../../model/spec/spec';
 import { DEFAULT_POSTGRES_VERSION, stripImageDigest } from '../../swarm/services/image-name';
-import { resolveNode } from '../../swarm/services/nodes';
+import { resolveNode } from '../../model/node-selection';
 import { lacksManagerFaultTolerance, plannedLayout } from '../what-if/quorum-loss';
 import { buildQuorumWarning } from '../what-if/quorum-warning';
 import { type Reason } from '../../base/reasons';

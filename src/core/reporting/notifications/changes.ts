@@ -2,8 +2,7 @@
 import { PROCESS_STOPPED_REASON } from '../../databases/activity/hang';
 import { getConditionSummary } from '../conditions/summaries';
 import { AWAITING_EVIDENCE_REASON } from '../conditions/tracking';
-import { SERVER_UNAVAILABLE_REASON } from '../../model/condition-result';
-import { type ConditionType } from '../../reconcile/rules/rule';
+import { SERVER_UNAVAILABLE_REASON, type ConditionType } from '../../model/condition-result';
 import { type ClusterStatus, type Condition } from '../status';
 import { SERVER_JOINING_REASON } from '../../availability/restarts/planned-work';
 import { isUpgradePending } from '../../migration/major-upgrade/status';

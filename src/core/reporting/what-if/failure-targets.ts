@@ -1,6 +1,6 @@
 /** Resolves the server and node names that the user passes to a failure simulation. */
 import { findClosestMatch } from '../../base/suggestions';
-import { resolveNode, type NodeResolution } from '../../swarm/services/nodes';
+import { resolveNode, type NodeResolution } from '../../model/node-selection';
 import { type ClusterView } from '../../model/situation';
 
 export interface FailureTargets {

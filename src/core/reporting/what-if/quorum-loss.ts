@@ -11,7 +11,7 @@ import { hasDelayedReplay } from '../../model/delayed-standby';
 import { type ClusterView } from '../../model/situation';
 import { type Spec } from '../../model/spec/spec';
 import { type ClusterState } from '../../model/state';
-import { resolveNode } from '../../swarm/services/nodes';
+import { resolveNode } from '../../model/node-selection';
 import { computeManagerQuorum } from '../../swarm/services/managers';
 
 /**

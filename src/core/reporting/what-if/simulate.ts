@@ -16,12 +16,12 @@ import {
 } from '../../model/protocol';
 import { type ServerView, type ClusterSnapshot, type ClusterView } from '../../model/situation';
 import { buildClusterView } from '../../reconcile/build-view';
-import { renderSynchronousStandbyNames } from '../../availability/replication/sync';
 import { describeStep } from '../../model/steps';
 import { type FailureTargets } from './failure-targets';
 import { getConfirmedLsns } from '../../availability/failover/primary-position';
 import { along } from '../../postgres/position';
 import { type ConfirmedLsns } from '../../postgres/replication-types';
+import { renderSynchronousStandbyNames } from '../../model/sync-sets';
 
 /** A decision that the operator would make. */
 export interface SimulatedDecision {

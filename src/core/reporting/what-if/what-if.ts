@@ -19,7 +19,6 @@ import { formatDuration, formatSize } from '../../base/quantities';
 import { type ClusterSnapshot, type ClusterView } from '../../model/situation';
 import { buildClusterView } from '../../reconcile/build-view';
 import { type ClusterState } from '../../model/state';
-import { describeSyncSet } from '../../availability/replication/sync';
 import { type FailureTargets } from './failure-targets';
 import {
   describeManagerQuorum,
@@ -32,6 +31,7 @@ import { simulateFailure, type SimulatedDecision, type FailureSimulation } from 
 import { findMissingPeers, listWriteBlockersWithoutQuorum } from './quorum-loss';
 import { isReceivingWal } from '../../availability/replication/cascade';
 import { isPausedBeforeTimeline } from '../../availability/replication/paused-replay';
+import { describeSyncSet } from '../../model/sync-sets';
 
 /** Where the operator leader runs. This information is not part of `ClusterSnapshot`. */
 export interface OperatorPlacement {

@@ -10,7 +10,7 @@ import {
 } from '../../model/observation';
 import { type ClusterView, type ServerView } from '../../model/situation';
 import { type ClusterState } from '../../model/state';
-import { resolveNode } from '../services/nodes';
+import { resolveNode } from '../../model/node-selection';
 import { publishesServerPorts } from '../../model/spec/published-ports';
 
 export interface Placement {

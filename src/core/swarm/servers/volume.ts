@@ -1,7 +1,7 @@
 /** Checks that a server has the expected data volume and that the volume has free space. */
 import { isLowOnSpace } from '../../model/disk-space';
 import { type VolumeTag } from '../../model/protocol';
-import { hasNoDataDirectory, isVolumeBeingRestored } from '../../backups/restore/lost-volume';
+import { hasNoDataDirectory, isVolumeBeingRestored } from './lost-volume';
 import { serverDataLocation } from '../../model/spec/volumes';
 import { type ServerView, type ClusterView } from '../../model/situation';
 import { sharedDataOwner, usesSharedStorage } from '../storage/shared-storage';

@@ -28,11 +28,14 @@ import {
 import { listSecretReferences } from '../../model/spec/secret-references';
 import { MANAGED_SETTINGS_LABEL } from './user-settings';
 import { type ObservedNode } from '../../model/observation';
-import { type DesiredNetwork, type DesiredSecret, type DesiredService } from '../../model/steps';
+import {
+  type DesiredNetwork,
+  type DesiredService,
+  type DesiredSwarmObjects,
+} from '../../model/steps';
 import { buildMountPointEnv, buildVolumeMount } from '../storage/mounts';
 import { type ImportSpec } from '../../model/types/import';
 
-export { resolveNode } from './nodes';
 import { publishesServerPorts } from '../../model/spec/published-ports';
 
 /** Distinguishes a cluster's objects from those of an earlier cluster with the same name. */
@@ -100,13 +103,6 @@ const keySecrets = (
     ? []
     : [{ purpose: 'next' as const, name: secretName(cluster, 'next', fingerprints.next) }]),
 ];
-
-export interface DesiredSwarmObjects {
-  readonly network: DesiredNetwork;
-  readonly secrets: readonly DesiredSecret[];
-  /** The servers' services, in spec order. Servers whose node could not be resolved are omitted. */
-  readonly services: readonly DesiredService[];
-}
 
 /**
  * The inputs needed in addition to the spec. They come from the state record, the operator and the

@@ -6,7 +6,7 @@ import { diffServiceSpec, describeUnexpectedMount, type NetworkIds } from './dif
 import { type ObservedNetwork, type ObservedService } from '../../model/observation';
 import { type ServerView, type ClusterView } from '../../model/situation';
 import { findLastStartError, listTaskDifferences } from './tasks';
-import { mustReleasePort } from '../../availability/membership/port-release';
+import { mustReleasePort } from '../servers/port-release';
 
 export interface ServiceDrift {
   readonly server: ServerView;

@@ -16,8 +16,8 @@ import {
 import { type EndpointKind } from '../../model/types/endpoint';
 import { type ObservedService } from '../../model/observation';
 import { type EndpointSpec, type Spec } from '../../model/spec/spec';
-import { type DesiredNetwork, type DesiredSecret, type DesiredService } from '../../model/steps';
-import { nodeAddresses } from './nodes';
+import { type DesiredService, type DesiredEndpoints } from '../../model/steps';
+import { nodeAddresses } from '../../model/node-selection';
 import {
   buildNetworkOptions,
   userCertificateMounts,
@@ -27,12 +27,6 @@ import {
 } from './desired';
 import { aliasesOf, JOINS_NETWORKS_LABEL } from './joined-networks';
 import { publishesEndpointPorts } from '../../model/spec/published-ports';
-
-export interface DesiredEndpoints {
-  readonly network: DesiredNetwork;
-  readonly secret: DesiredSecret;
-  readonly services: readonly DesiredService[];
-}
 
 /** Distinguishes endpoint services from server services. */
 export const ENDPOINT_LABEL = 'dev.pgswarm.endpoint';

@@ -3,7 +3,7 @@
  * upgrading the operator does not restart any servers. The servers switch to the operator's image
  * at a user's request or during the spec's update window.
  */
-import { nextCronOccurrence } from '../../backups/schedule';
+import { nextCronOccurrence } from '../../model/cron';
 import { type ObservedService } from '../../model/observation';
 import { serviceName } from '../../base/names';
 import { type ImageUpdateWindow } from '../../model/spec/spec';

@@ -8,7 +8,7 @@ import {
   type ValidationFinding,
 } from '../../model/spec/findings';
 import { type NodeSelector } from '../../model/spec/spec';
-import { resolveNode } from '../services/nodes';
+import { resolveNode } from '../../model/node-selection';
 import { volumeSource } from '../../model/storage-location';
 import { VOLUME_KINDS, type VolumeKind } from '../../model/types/storage';
 

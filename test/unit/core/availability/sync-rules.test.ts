@@ -19,7 +19,6 @@ import { type ClusterSnapshot } from '../../../../src/core/model/situation';
 import { buildClusterView } from '../../../../src/core/reconcile/build-view';
 import { type SyncReplicationSpec } from '../../../../src/core/model/spec/spec';
 import { type ClusterState, type SyncReplicationState } from '../../../../src/core/model/state';
-import { renderSynchronousStandbyNames } from '../../../../src/core/availability/replication/sync';
 import {
   running,
   settle,
@@ -30,6 +29,7 @@ import {
   withSpec,
   withState,
 } from '../../../support/world';
+import { renderSynchronousStandbyNames } from '../../../../src/core/model/sync-sets';
 
 const RULES = [...syncOverrideRules, ...synchronousReplicationRules];
 

@@ -9,13 +9,9 @@ import { type SyncReplicationSpec } from '../../../../src/core/model/spec/spec';
 import { createInitialClusterState } from '../../../../src/core/model/state';
 import {
   ASYNC_REPLICATION_STATE,
-  describeSyncSet,
   checkFailoverQuorum,
   initialSyncSet,
-  isInSyncSet,
-  isSameSyncSet,
   nextSyncStep,
-  renderSynchronousStandbyNames,
   initialSyncState,
   targetSyncSet,
   type SyncCandidate,
@@ -29,6 +25,12 @@ import {
   settledOn,
   type Protocol,
 } from '../../../support/sync-model-checker';
+import {
+  describeSyncSet,
+  isInSyncSet,
+  isSameSyncSet,
+  renderSynchronousStandbyNames,
+} from '../../../../src/core/model/sync-sets';
 
 /** Parses a set such as `1 of pg2 pg3`. */
 function set(text: string): SyncStandbySet {

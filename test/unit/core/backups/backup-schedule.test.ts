@@ -8,7 +8,7 @@ import {
   isTimeZone,
   nextCronOccurrence,
   validateCronExpression,
-} from '../../../../src/core/backups/schedule';
+} from '../../../../src/core/model/cron';
 import { selectReportedBackups } from '../../../../src/core/backups/backup';
 import { decide } from '../../../../src/core/reconcile/decide';
 import { collectClusterSamples } from '../../../../src/core/reporting/metrics/cluster';

@@ -1,9 +1,7 @@
 import { expect } from 'chai';
-import {
-  formatParameterValue,
-  applySpecDefaults,
-} from '../../../../src/core/reconcile/cluster-file/defaults';
+import { applySpecDefaults } from '../../../../src/core/reconcile/cluster-file/defaults';
 import { document, server, withPostgres } from '../../../support/documents';
+import { formatParameterValue } from '../../../../src/core/databases/parameter-values';
 
 describe('defaults', () => {
   it('fill in all omitted fields', () => {

@@ -14,7 +14,6 @@ import {
 } from '../../../../src/core/reconcile/leader-memory/reports';
 import { collectClusterSamples } from '../../../../src/core/reporting/metrics/cluster';
 import { type Report } from '../../../../src/core/model/protocol';
-import { type ConditionType } from '../../../../src/core/reconcile/rules/rule';
 import { type ClusterSnapshot } from '../../../../src/core/model/situation';
 import { buildClusterView } from '../../../../src/core/reconcile/build-view';
 import {
@@ -39,6 +38,7 @@ import {
   withState,
   withSwarm,
 } from '../../../support/world';
+import { type ConditionType } from '../../../../src/core/model/condition-result';
 import fc from '../../../support/properties';
 
 const HEALTHY = healthy();

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { resolveNode } from '../../../../src/core/swarm/services/nodes';
+import { resolveNode } from '../../../../src/core/model/node-selection';
 import { type ObservedNode } from '../../../../src/core/model/observation';
 import { type NodeSelector } from '../../../../src/core/model/spec/spec';
 import { node } from '../../../support/swarm-objects';

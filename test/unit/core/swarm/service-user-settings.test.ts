@@ -5,7 +5,6 @@ import { validateDocument } from '../../../../src/adapters/files/documents';
 import {
   buildDesiredSwarmObjects,
   buildSecretMount,
-  type DesiredSwarmObjects,
 } from '../../../../src/core/swarm/services/desired';
 import { diffServiceSpec } from '../../../../src/core/swarm/services/diff';
 import {
@@ -13,7 +12,10 @@ import {
   withLogRotation,
 } from '../../../../src/core/swarm/services/user-settings';
 import { type Spec } from '../../../../src/core/model/spec/spec';
-import { type DesiredServiceSpec } from '../../../../src/core/model/steps';
+import {
+  type DesiredServiceSpec,
+  type DesiredSwarmObjects,
+} from '../../../../src/core/model/steps';
 import { serviceSpec } from '../../../support/swarm-objects';
 import { listFormerDefaults } from '../../../../src/core/model/spec/former-defaults';
 

@@ -1,7 +1,7 @@
 /** Resolves a server's node selector to exactly one Swarm node, or explains why it cannot. */
-import { type ObservedNode } from '../../model/observation';
-import { type NodeSelector } from '../../model/spec/spec';
-import { pluralize } from '../../base/plural';
+import { type ObservedNode } from './observation';
+import { type NodeSelector } from './spec/spec';
+import { pluralize } from '../base/plural';
 
 export type NodeResolution = { readonly nodeId: string } | { readonly problem: string };
 

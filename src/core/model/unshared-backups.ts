@@ -1,6 +1,6 @@
 /** Compares the servers' archives of the systems that upgrades and undos have replaced. */
-import { type ClusterView, type ServerView } from '../../model/situation';
-import { type EarlierBackup } from '../../model/protocol/major-upgrade';
+import { type ClusterView, type ServerView } from './situation';
+import { type EarlierBackup } from './protocol/major-upgrade';
 
 /** The peers whose archive of a system a server has copied; undefined if it does not copy that archive. */
 const findCopiedPeers = ({ report }: ServerView, system: string): readonly string[] | undefined =>

@@ -1,6 +1,6 @@
 /** Counts the standbys that can keep commits synchronous when a removed server leaves. */
 import { type ServerView } from '../../model/situation';
-import { findPortSuccessor, type PortView } from '../../swarm/servers/placement';
+import { findPortSuccessor, type PortView } from './placement';
 
 /**
  * The standbys that can be synchronous once this removed server is gone. A server whose port is needed

@@ -1,6 +1,6 @@
 /** Lets an in-place restore fill a primary's data volume that has lost its data directory. */
 import { type Assignment, type VolumeReport } from '../../model/protocol';
-import { volumeIdForTerm } from '../../swarm/storage/shared-storage';
+import { volumeIdForTerm } from '../storage/shared-storage';
 import { type ServerView } from '../../model/situation';
 import { type ClusterState } from '../../model/state';
 

@@ -1,5 +1,5 @@
 /** Adds the parameters without which a declared extension cannot be created or used. */
-import { type DatabaseSpec } from './spec';
+import { type DatabaseSpec } from '../model/spec/spec';
 
 type Parameters = Readonly<Record<string, string>>;
 

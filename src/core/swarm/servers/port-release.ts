@@ -1,12 +1,7 @@
 /** Decides when a server gives up a published port that another server needs. */
-import { listUnsharedEarlierBackups } from '../../backups/earlier-systems/unshared-backups';
+import { listUnsharedEarlierBackups } from '../../model/unshared-backups';
 import { type ServerView } from '../../model/situation';
-import {
-  findPortHolder,
-  findPortSuccessor,
-  getPublishedPort,
-  type PortView,
-} from '../../swarm/servers/placement';
+import { findPortHolder, findPortSuccessor, getPublishedPort, type PortView } from './placement';
 import { countNeededStandbys, listSubstitutes } from './substitutes';
 
 /**

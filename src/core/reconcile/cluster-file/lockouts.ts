@@ -3,7 +3,7 @@ import { mergeClientGroups, type ClientGroup } from '../../swarm/endpoint/client
 import { formatCount } from '../../base/plural';
 import { quoteForMessage } from '../../model/spec/findings';
 import { type Spec } from '../../model/spec/spec';
-import { judgeLogin } from './hba-admission';
+import { judgeLogin } from '../../databases/access/hba-admission';
 
 const MAX_LISTED_GROUPS = 20;
 

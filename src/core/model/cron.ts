@@ -4,7 +4,7 @@
  * time, the job runs only once.
  */
 import { Cron } from 'croner';
-import { type ScheduleSpec } from '../model/spec/spec';
+import { type ScheduleSpec } from './spec/spec';
 
 export type CronSchedule = Pick<ScheduleSpec, 'schedule' | 'timeZone'>;
 
