@@ -1,7 +1,7 @@
 /** The recorded public interface of the previous release, with one file per topic. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Spec } from '../../src/core/spec/spec';
+import { type Spec } from '../../src/core/model/spec/spec';
 import { PREVIOUS_RELEASE } from '../support/releases';
 import { type KeptCluster } from './cluster';
 import { type Commands } from './commands';

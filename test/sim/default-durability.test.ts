@@ -5,6 +5,7 @@ import { evaluateConditions } from '../../src/core/reporting/conditions/verdicts
 import { collectWarnings } from '../../src/core/reporting/conditions/warnings';
 import * as syncModule from '../../src/core/availability/replication/sync';
 import { type Spec } from '../../src/core/model/spec/spec';
+import { isSameSyncSet } from '../../src/core/model/sync-sets';
 import { replaced } from './mutants';
 import { play, writersAfter } from './script';
 import { type WorldEvent } from './world/journal';
@@ -32,8 +33,7 @@ function watch(world: World) {
     countSetChanges: () =>
       events.filter(
         (each) =>
-          each.kind === 'state' &&
-          !syncModule.isSameSyncSet(each.before!.sync.wanted, each.after.sync.wanted),
+          each.kind === 'state' && !isSameSyncSet(each.before!.sync.wanted, each.after.sync.wanted),
       ).length,
     longestPauseMs() {
       const commits = events.filter(({ kind }) => kind === 'acknowledged').map(({ atMs }) => atMs);

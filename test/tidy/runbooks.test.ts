@@ -28,13 +28,13 @@ const SHARED_REASONS = [
 const RUNBOOKS_BY_PATH: readonly (readonly [RegExp, readonly string[]])[] = [
   [/\/git\/|^operator\//, ['SourceFollowed']],
   [/^adapters\/swarm\//, ['SourceFollowed', 'ObjectsReady']],
-  [/\/(remote|off-site)\//, ['OffSiteCopy', 'RestoreDrill', 'ServerErrors']],
+  [/\/(stores|off-site)\//, ['OffSiteCopy', 'RestoreDrill', 'ServerErrors']],
   [/\/restore\//, ['RestoreDrill', 'OffSiteCopy', 'ServerErrors']],
   [/^instance\/archive\//, ['WalArchived', 'ServerErrors']],
   [/^instance\/backup\//, ['BackupRecent', 'ServerErrors']],
   [/^instance\/|^adapters\/postgres\//, ['ServersReady', 'ServerErrors']],
-  [/^core\/failover\/switchover/, ['PrimaryAsDeclared']],
-  [/^core\/backup\//, ['BackupRecent']],
+  [/\/failover\/switchover/, ['PrimaryAsDeclared']],
+  [/^core\/backups\/[^/]+$/, ['BackupRecent']],
 ];
 
 /** The conditions that the nearest enclosing code raises or checks. */
@@ -53,7 +53,7 @@ function findConditions(node: ts.Node): readonly string[] {
 /** The pages of which at least one must explain the reason. */
 function findPages({ path, node }: Literal): readonly string[] {
   if (SHARED_REASONS.includes(node.text)) return ['docs/manual/conditions.md'];
-  const named = /^core\/(rules|conditions)\//.test(path) ? findConditions(node) : [];
+  const named = /^core\/\w+\/(rules|conditions)\//.test(path) ? findConditions(node) : [];
   const byPath = RUNBOOKS_BY_PATH.find(([pattern]) => pattern.test(path))?.[1];
   const runbooks = named.length > 0 ? named : (byPath ?? [...conditionTypes, 'ServerErrors']);
   return runbooks.map((name) => `docs/runbooks/${name}.md`);

@@ -42,7 +42,6 @@ const COMMAND_SOURCES = [
   'core/reporting/doctor/',
   'core/reconcile/git/poll.ts',
   'core/reporting/init/',
-  'core/reporting/doctor/installation-advice.ts',
   'adapters/package/',
 ];
 
