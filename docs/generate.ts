@@ -6,7 +6,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type AnyStateNode } from 'xstate';
 import { RULES } from '../src/core/reconcile/decide';
-import { type Rule, type RuleSection } from '../src/core/reconcile/rules/rule';
+import { RULE_GROUPS } from '../src/core/reconcile/rules/order';
 import { renderCliReference } from '../src/cli/reference';
 import { createClusterStateMachine } from '../src/operator/cluster/cluster-machine';
 import { lifecycleMachine } from '../src/instance/lifecycle-machine';
@@ -29,65 +29,15 @@ export const generateDocuments = (): readonly GeneratedDocument[] => [
   { path: 'docs/reference/metrics.md', text: renderMetrics() },
 ];
 
-const SECTIONS: Readonly<Record<RuleSection, string>> = {
-  deletion: 'These rules delete a cluster. No other rules act during a deletion.',
-  rollback: 'These rules protect the data after the state record or a volume was rolled back.',
-  safety: 'These rules check the preconditions for all other actions.',
-  failover: 'These rules detect a failed primary and choose its replacement.',
-  switchover: 'These rules complete or abort a change of primary before other work continues.',
-  contract:
-    'These rules maintain the lease settings and record the results of a change of primary.',
-  synchronous: 'These rules select the synchronous standbys and maintain the durability guarantee.',
-  members: 'These rules keep a server where its data is, and remove it once it is not needed.',
-  objects: "These rules reconcile the cluster's Swarm networks, secrets and services.",
-  images: 'These rules check that the nodes have a new image before it is rolled out.',
-  import: 'These rules open a cluster after an import, and run its cutover.',
-  upgrade: 'These rules rehearse, perform and undo a PostgreSQL major upgrade.',
-  bootstrap: 'These rules start the first primary, from empty or existing volumes.',
-  configuration: 'These rules roll out settings and images to running servers.',
-  maintenance: 'These rules carry out maintenance requests for individual servers.',
-  servers: 'These rules monitor the servers of a running cluster.',
-  storage: 'These rules place volumes on host paths and volume drivers.',
-  endpoints: 'These rules manage the endpoint services, if the spec declares an endpoint.',
-  keys: 'These rules replace keys and passwords during a root key rotation.',
-  archive: 'These rules monitor WAL archiving, off-site copies and disk space.',
-  restore: 'These rules run an in-place restore until a user accepts or undoes it.',
-  backup: 'These rules run manual and scheduled backups.',
-  request: 'These rules handle user requests when no other work takes precedence.',
-};
-
-/** Consecutive rules that belong to the same section. */
-interface Group {
-  readonly section: RuleSection;
-  readonly rules: readonly Rule[];
-}
-
-function groupBySection(rules: readonly Rule[]): readonly Group[] {
-  return rules.reduce<readonly Group[]>((groups, rule) => {
-    const last = groups.at(-1);
-    if (last?.section !== rule.section) {
-      return [...groups, { section: rule.section, rules: [rule] }];
-    }
-    return [...groups.slice(0, -1), { ...last, rules: [...last.rules, rule] }];
-  }, []);
-}
-
 function renderRules(): string {
-  const sections = groupBySection(RULES).map(({ section, rules }, index, groups) => {
-    const isFirst = groups.findIndex((group) => group.section === section) === index;
-    const rows = rules.map(
-      ({ id, about }) =>
-        `| ${RULES.findIndex((rule) => rule.id === id) + 1} | \`${id}\` | ${about} |`,
-    );
-    return [
-      `## ${section}${isFirst ? '' : ', continued'}`,
-      '',
-      ...(isFirst ? [SECTIONS[section], ''] : []),
+  const sections = RULE_GROUPS.map(({ name, why, rules }) =>
+    [
+      `## ${name}\n\n${why}\n`,
       '| | Rule | Description |',
       '| --: | --- | --- |',
-      ...rows,
-    ].join('\n');
-  });
+      ...rules.map((rule) => `| ${RULES.indexOf(rule) + 1} | \`${rule.id}\` | ${rule.about} |`),
+    ].join('\n'),
+  );
   return `# Operator rules
 
 Generated from \`src/core/reconcile/rules\` by \`npm run generate\`.
@@ -95,7 +45,7 @@ Generated from \`src/core/reconcile/rules\` by \`npm run generate\`.
 The operator evaluates these rules in order. The first rule that returns steps determines the
 decision. A waiting rule can raise a condition, and later rules can still act unless it blocks them.
 If no rule matches, the decision is \`steady\`. Rule IDs are stable across releases, and appear in
-logs, events and JSON output.
+logs, events and JSON output. Each group below states why it has its place in the order.
 
 ${sections.join('\n\n')}
 `;

@@ -1,5 +1,5 @@
 /**
- * Evaluates the rule table, whose sections are ordered by safety. The first rule that returns steps
+ * Evaluates the rule table, whose order `rules/order.ts` explains. The first rule that returns steps
  * determines the decision. If none does, the first waiting rule is reported, and if no rule
  * matches, the cluster is steady. A blocking rule prevents later rules from acting, but not from
  * being evaluated for conditions (`collectRuleFindings`).
@@ -7,109 +7,17 @@
 import { describeCommit } from './git/source';
 import { type ReconcileStep } from '../model/steps';
 import { createInitialClusterState } from '../model/state';
-import { type ClusterSnapshot, type ClusterView, type ServerView } from '../model/situation';
+import { type ClusterSnapshot, type ClusterView } from '../model/situation';
 import { buildClusterView } from './build-view';
 import { adoptDefaultDurability } from '../availability/replication/default-durability';
-import { isDown } from '../availability/restarts/gate';
-import { type Rule } from './rules/rule';
-import { archiveRules } from './rules/archive';
-import { backupRules } from './rules/backup';
-import { bootstrapRules } from './rules/bootstrap';
-import { collationRules } from './rules/collations';
-import { configurationRules } from './rules/configuration';
-import { leaseContractRules } from './rules/contract';
-import { certificateRules } from './rules/certificates';
-import { databaseRules } from './rules/databases';
 import { deletionRules } from './rules/deletion';
-import { failoverEligibilityRules } from './rules/eligibility';
-import { endpointRules } from './rules/endpoints';
-import { failoverRules } from './rules/failover';
-import { keyRotationRules } from './rules/keys';
-import { dumpLoadRules } from './rules/load';
-import { dataLossRules } from './rules/losses';
-import { maintenanceRules } from './rules/maintenance';
-import { swarmObjectRules } from './rules/objects';
-import { promotionRules, promotionWaitRules } from './rules/promotion';
-import { backupScheduleRules } from './rules/schedules';
-import { diskHealthRules } from './rules/disk-health';
-import { diskSpaceRules } from './rules/disk-space';
-import { safetyRules } from './rules/safety';
-import { serverRules } from './rules/servers';
-import { sharedStorageRules } from './rules/shared-storage';
-import { storageRules } from './rules/storage';
-import { imageRules } from './rules/image';
-import { drillScheduleRules } from './rules/drill-schedule';
-import { scratchRestoreRules } from './rules/scratch-restores';
-import { switchoverRequestRules } from './rules/request';
-import { requestExpiryRules } from './rules/request-expiry';
-import { disasterRecoveryRules } from './rules/recovery';
-import { retentionRules } from './rules/retention';
-import { restoreRules } from './rules/restore';
-import { switchoverRules } from './rules/switchover';
-import {
-  isWaitingInVain,
-  synchronousReplicationRules,
-  syncOverrideRules,
-} from './rules/synchronous';
+import { RULE_GROUPS } from './rules/order';
+import { type Rule } from './rules/rule';
 import { appendClusterEvent } from './transitions/roles';
-import { rollbackRules, RULES_ALLOWED_DURING_ROLLBACK } from './rules/rollback';
-import { importRules, importWaitRules } from './rules/import';
-import { imageCheckRules } from './rules/image-checks';
-import { majorUpgradeRules } from './rules/major-upgrade';
-import { pendingMajorUpgradeRules } from './rules/major-upgrade-pending';
-import { membershipRules, pendingMembershipRules } from './rules/membership';
-import { strayTimelineRules } from './rules/stray-timeline';
 import { type FailedCondition } from '../model/condition-result';
 
 /** All rules, in evaluation order. */
-export const RULES: readonly Rule[] = [
-  ...deletionRules,
-  ...rollbackRules,
-  ...safetyRules,
-  ...majorUpgradeRules,
-  ...importRules,
-  ...restoreRules,
-  ...sharedStorageRules,
-  ...syncOverrideRules,
-  ...promotionRules,
-  ...requestExpiryRules,
-  ...failoverRules,
-  ...promotionWaitRules,
-  ...failoverEligibilityRules,
-  ...switchoverRules,
-  ...leaseContractRules,
-  ...synchronousReplicationRules,
-  ...dataLossRules,
-  ...membershipRules,
-  ...imageRules,
-  ...imageCheckRules,
-  ...storageRules,
-  ...swarmObjectRules,
-  ...disasterRecoveryRules,
-  ...keyRotationRules,
-  ...bootstrapRules,
-  ...importWaitRules,
-  ...configurationRules,
-  ...maintenanceRules,
-  ...diskHealthRules,
-  ...serverRules,
-  ...certificateRules,
-  ...databaseRules,
-  ...endpointRules,
-  ...collationRules,
-  ...strayTimelineRules,
-  ...archiveRules,
-  ...diskSpaceRules,
-  ...backupScheduleRules,
-  ...backupRules,
-  ...retentionRules,
-  ...scratchRestoreRules,
-  ...drillScheduleRules,
-  ...dumpLoadRules,
-  ...switchoverRequestRules,
-  ...pendingMajorUpgradeRules,
-  ...pendingMembershipRules,
-];
+export const RULES: readonly Rule[] = RULE_GROUPS.flatMap(({ rules }) => rules);
 
 export interface Decision {
   /** The ID of the rule that made the decision, or `steady` if no rule matched. */
@@ -170,70 +78,45 @@ function decideOn(view: ClusterView): Decision {
   return { ...decision, rule: 'paused', because };
 }
 
-const isRollbackRule = (id: string): boolean => rollbackRules.some((rule) => rule.id === id);
-
-/**
- * A cutover must end, because neither the source nor the cluster accepts clients until it does. A
- * pause does not stop the work that a server has begun, so its result is recorded too. Nor does it
- * stop commits, so a broken guarantee must be withdrawn while the primary can still report it, and
- * commits must not keep waiting for a standby that they can do without. The servers keep deleting
- * expired backups, so the policy in effect must be on record before an edit.
- */
-const mayActWhilePaused = (id: string, view: ClusterView): boolean =>
-  (id === 'sync-change' && isWaitingInVain(view)) ||
-  (id === 'retention-record' && view.state.retention === undefined) ||
-  ['cutover-found', 'cutover-revert', 'cutover-end'].includes(id) ||
-  ['load-end', 'backup-end', 'rehearsal-end', 'sync-overridden'].includes(id) ||
-  isRollbackRule(id);
-
 function applicableRules({ situation, state }: ClusterView): readonly Rule[] {
   if (situation.record.deletion !== null) return deletionRules;
-  if (state.rollback === undefined) return RULES;
-  return RULES.filter(({ id }) => isRollbackRule(id) || RULES_ALLOWED_DURING_ROLLBACK.includes(id));
+  return state.rollback === undefined ? RULES : RULES.filter((each) => each.appliesDuringRollback);
 }
 
-/** These blocking rules can wait indefinitely for a server whose service is missing or misplaced. */
-const WAITS_FOR_SERVERS = ['failover-await', 'promotion-await', 'major-upgrade-await'];
-const REPAIR_RULES = swarmObjectRules.filter(({ id }) =>
-  ['network-create', 'secrets-create', 'services-create', 'service-update'].includes(id),
-);
+const mayAct = ({ actsWhilePaused }: Rule, view: ClusterView): boolean =>
+  view.state.paused === null ||
+  (typeof actsWhilePaused === 'function' ? actsWhilePaused(view) : actsWhilePaused === true);
 
-/**
- * Finds steps that let a server start. A server that is reporting is stopped only if it cannot run
- * PostgreSQL during a role change, because a major upgrade works while PostgreSQL is stopped.
- */
-function findServiceRepair(view: ClusterView, waiting: string): Omit<Decision, 'findings'> | null {
-  if (view.state.paused !== null) return null;
-  const mayStop = (server: ServerView): boolean =>
-    server.report === null || (waiting !== 'major-upgrade-await' && isDown(server, view));
+/** Finds steps that start a server for which a blocking rule waits. */
+function findServiceRepair(
+  view: ClusterView,
+  { mayRestartMeanwhile }: Rule,
+): Omit<Decision, 'findings'> | null {
+  if (view.state.paused !== null || mayRestartMeanwhile === undefined) return null;
   const stopsServer = (step: ReconcileStep): boolean =>
     step.kind === 'update-service' &&
-    view.servers.some((server) => server.name === step.service.server && !mayStop(server));
-  for (const { id, evaluate } of REPAIR_RULES) {
-    const outcome = evaluate(view);
+    view.servers.some(
+      (server) => server.name === step.service.server && !mayRestartMeanwhile(server, view),
+    );
+  for (const { id, evaluate, startsServers } of RULES) {
+    const outcome = startsServers ? evaluate(view) : null;
     if (outcome === null || outcome.steps.some(stopsServer)) continue;
     return { rule: id, because: outcome.because, steps: outcome.steps };
   }
   return null;
 }
 
-/**
- * Evaluates the rules. If the cluster is paused, problems are still reported, but the only rules
- * that may act are those that handle a rollback, end a cutover or record a result.
- */
+/** Evaluates the rules. A rule that may not act during a pause still reports its finding. */
 function evaluate(view: ClusterView): Decision {
-  const rules = applicableRules(view);
   const findings: RuleFinding[] = [];
-  for (const { id, evaluate } of rules) {
-    const outcome = evaluate(view);
+  for (const rule of applicableRules(view)) {
+    const outcome = rule.evaluate(view);
     if (outcome === null) continue;
     const { because, steps, condition, blocks } = outcome;
-    if (steps.length > 0 && (view.state.paused === null || mayActWhilePaused(id, view))) {
-      return { rule: id, because, steps, findings };
-    }
-    findings.push({ rule: id, because, condition });
+    if (steps.length > 0 && mayAct(rule, view)) return { rule: rule.id, because, steps, findings };
+    findings.push({ rule: rule.id, because, condition });
     if (!blocks) continue;
-    const repair = WAITS_FOR_SERVERS.includes(id) ? findServiceRepair(view, id) : null;
+    const repair = findServiceRepair(view, rule);
     if (repair !== null) return { ...repair, findings };
     break;
   }
@@ -256,9 +139,8 @@ export function collectRuleFindings(
   const wasReached = (id: string): boolean =>
     decision?.findings.some(({ rule }) => rule === id) === true;
   return applicableRules(view).flatMap((rule) => {
-    // Deletion and failover rules assume that the preceding rules did not match. A result such as
-    // "no server can take over" is therefore valid only if `decide` reached that rule.
-    const isOrdered = isDeleting || failoverRules.includes(rule);
+    // Each deletion rule assumes that the preceding ones have finished.
+    const isOrdered = isDeleting || rule.assumesEarlierRules === true;
     if (!rule.raisesCondition || (isOrdered && !wasReached(rule.id))) return [];
     const outcome = rule.evaluate(view);
     return outcome === null

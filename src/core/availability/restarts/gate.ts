@@ -185,8 +185,11 @@ function findBusyPeer(
 }
 
 /** Whether the server reports a problem and PostgreSQL is known not to be working. */
-export const isDown = (server: ServerView, view: ClusterView): boolean =>
+const isDown = (server: ServerView, view: ClusterView): boolean =>
   server.report?.problem != null && !mayBeWorking(server, view) && !hasUnknownState(server);
+
+export const isSilentOrDown = (server: ServerView, view: ClusterView): boolean =>
+  server.report === null || isDown(server, view);
 
 const hasUnknownState = ({ report }: ServerView): boolean =>
   report?.postgres.state === 'unknown' && report.postgres.hasExited !== true;

@@ -44,7 +44,6 @@ const expiredPauses = ({ state, situation }: ClusterView): readonly string[] =>
 export const archiveRules: readonly Rule[] = [
   rule<readonly FailingArchive[]>({
     id: 'archive-failing',
-    section: 'archive',
     about: 'WAL archiving is failing on a server. PostgreSQL retains the WAL and retries.',
     when: (view) =>
       collectFromArchives(view, ({ failure, waiting }, server) =>
@@ -61,7 +60,6 @@ export const archiveRules: readonly Rule[] = [
   }),
   rule<readonly string[]>({
     id: 'archive-pause-over',
-    section: 'archive',
     about: 'Resumes WAL archiving when a pause expires.',
     when: (view) => {
       const over = expiredPauses(view);
@@ -76,7 +74,6 @@ export const archiveRules: readonly Rule[] = [
   }),
   rule<readonly PausedArchive[]>({
     id: 'archive-paused',
-    section: 'archive',
     about:
       'A user has paused WAL archiving. Archiving resumes automatically when the pause expires.',
     when: (view) =>
@@ -95,7 +92,6 @@ export const archiveRules: readonly Rule[] = [
   }),
   rule<string>({
     id: 'recovery-window-broken',
-    section: 'archive',
     about:
       'A backup exists, but no archive has continuous WAL from that backup to the latest archived segment.',
     when: ({ servers }) => {
@@ -110,7 +106,6 @@ export const archiveRules: readonly Rule[] = [
   }),
   rule<KnownOffSiteDamage>({
     id: 'off-site-damage',
-    section: 'archive',
     about: 'Records the damaged off-site objects, so that every uploader checks them.',
     when: (view) =>
       view.spec.archive.remote === undefined
@@ -130,7 +125,6 @@ export const archiveRules: readonly Rule[] = [
   }),
   rule<OffSiteProblem>({
     id: 'off-site-behind',
-    section: 'archive',
     about: 'Off-site uploads are failing or lagging.',
     when: findOffSiteProblem,
     because: ({ because }) => because,

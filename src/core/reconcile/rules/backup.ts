@@ -43,7 +43,6 @@ interface Choice {
 export const backupRules: readonly Rule[] = [
   rule<string>({
     id: 'backup-again',
-    section: 'backup',
     about:
       'Repeats a backup that was interrupted by a role change or by the failure of its server.',
     when: (view) => {
@@ -61,7 +60,7 @@ export const backupRules: readonly Rule[] = [
   }),
   rule<BackupResult>({
     id: 'backup-end',
-    section: 'backup',
+    actsWhilePaused: true,
     about: 'Records the result of a completed or failed backup.',
     when: (view) => {
       const begun = view.state.backup?.begun ?? null;
@@ -87,7 +86,6 @@ export const backupRules: readonly Rule[] = [
   }),
   rule<BackupRequest>({
     id: 'backup-missing',
-    section: 'backup',
     about:
       'Requests a backup if a cluster with a schedule or an off-site store has no restorable one.',
     when: (view) => {
@@ -104,7 +102,6 @@ export const backupRules: readonly Rule[] = [
   }),
   rule<Choice>({
     id: 'backup-begin',
-    section: 'backup',
     about:
       'Starts a requested backup. By default, dumps run on the primary and other backups on a standby.',
     when: (view) => {
@@ -131,7 +128,6 @@ export const backupRules: readonly Rule[] = [
   }),
   rule<BackupTask>({
     id: 'backup-waits',
-    section: 'backup',
     about: 'A backup is running or is waiting for an available server.',
     when: ({ state }) => state.backup,
     because: ({ begun, request }, view) => {
@@ -146,7 +142,6 @@ export const backupRules: readonly Rule[] = [
   }),
   rule<BackupProblem>({
     id: 'backup-not-recent',
-    section: 'backup',
     about:
       'The last backup failed, a schedule has an unresolved failure, or a scheduled backup is overdue.',
     when: ({ state, situation }) => {

@@ -239,7 +239,6 @@ function firstPrimaryText(
 export const bootstrapRules: readonly Rule[] = [
   rule<ServerView>({
     id: 'initialised',
-    section: 'bootstrap',
     about: 'Starts the first primary in term 1 once its data directory has been initialized.',
     when: (view) => {
       const server = view.servers.find(({ name }) => name === view.state.initialising);
@@ -261,7 +260,6 @@ export const bootstrapRules: readonly Rule[] = [
   }),
   rule<ServerView>({
     id: 'volume-unusable',
-    section: 'bootstrap',
     about:
       'A data volume contains unexpected files or cannot be used. Such a volume is never overwritten.',
     when: (view) => (isNew(view) ? findUnusableVolume(view) : null),
@@ -274,7 +272,6 @@ export const bootstrapRules: readonly Rule[] = [
   }),
   rule<ExistingVolumes>({
     id: 'adopt-kept-volumes',
-    section: 'bootstrap',
     about:
       'When a cluster is recreated, starts the declared primary with its existing data, provided that no other server has newer data.',
     when: (view) => {
@@ -296,7 +293,6 @@ export const bootstrapRules: readonly Rule[] = [
   }),
   rule<ExistingVolumes>({
     id: 'kept-volumes-refused',
-    section: 'bootstrap',
     about:
       'The volumes contain existing data, but the declared primary does not have the newest data.',
     when: (view) => {
@@ -308,7 +304,6 @@ export const bootstrapRules: readonly Rule[] = [
   }),
   rule<readonly ServerView[]>({
     id: 'initialise',
-    section: 'bootstrap',
     about: 'Initializes the declared primary once every server has reported an empty data volume.',
     when: (view) => {
       const isEmpty = view.servers.every(({ volume }) => volume?.kind === 'empty');
@@ -326,7 +321,6 @@ export const bootstrapRules: readonly Rule[] = [
   }),
   rule<string>({
     id: 'import-failed',
-    section: 'import',
     about: 'The first primary could not import the source, and keeps retrying.',
     when: (view) => {
       const server = view.servers.find(({ name }) => name === view.state.initialising);
@@ -337,7 +331,6 @@ export const bootstrapRules: readonly Rule[] = [
   }),
   rule<string>({
     id: 'bootstrap-restore-refused',
-    section: 'bootstrap',
     about: 'The first primary cannot be restored as the spec declares, and keeps retrying.',
     when: findRestoreRefusal,
     because: (refusal) => refusal,
@@ -345,7 +338,6 @@ export const bootstrapRules: readonly Rule[] = [
   }),
   rule<ServerView>({
     id: 'await-initialise',
-    section: 'bootstrap',
     about: 'The first primary is being initialized.',
     when: (view) =>
       view.servers.find(({ name }) => isNew(view) && name === view.state.initialising) ?? null,
@@ -354,7 +346,6 @@ export const bootstrapRules: readonly Rule[] = [
   }),
   rule<string>({
     id: 'await-servers',
-    section: 'bootstrap',
     about:
       'Waits for every server to report the contents of its data volume before choosing the first primary.',
     when: (view) => {
@@ -366,7 +357,6 @@ export const bootstrapRules: readonly Rule[] = [
   }),
   rule<ServerView>({
     id: 'await-database',
-    section: 'bootstrap',
     about: 'The primary accepts writes, but the declared database or its owner does not exist yet.',
     when: ({ primary }) => (primary?.asPrimary?.isProvided === false ? primary : null),
     because: ({ name, report }, { spec: { postgres } }) =>

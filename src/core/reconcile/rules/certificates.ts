@@ -5,7 +5,6 @@ import { rule, type Rule } from './rule';
 export const certificateRules: readonly Rule[] = [
   rule<ServerView>({
     id: 'certificate-unusable',
-    section: 'configuration',
     about: 'The secret named by `spec.tls.secret` does not contain a usable certificate.',
     when: ({ servers }) =>
       servers.find(({ report }) => report?.certificateProblem !== undefined) ?? null,

@@ -55,7 +55,6 @@ function describeMismatch(
 export const collationRules: readonly Rule[] = [
   rule<readonly ServerCollations[]>({
     id: 'collations-differ',
-    section: 'servers',
     about:
       'Indexes were built with a different collation library version than the image provides, so index scans may miss rows.',
     when: (view) => {
@@ -67,7 +66,6 @@ export const collationRules: readonly Rule[] = [
   }),
   rule<true>({
     id: 'indexes-uninspected',
-    section: 'upgrade',
     about: 'The primary has not inspected its databases since the major upgrade or its last start.',
     when: ({ state: { majorUpgrade }, primary }) => {
       const isUpgraded = majorUpgrade?.phase === 'starting' || majorUpgrade?.phase === 'upgraded';
@@ -78,7 +76,6 @@ export const collationRules: readonly Rule[] = [
   }),
   rule<TruncatedNameList>({
     id: 'indexes-outdated',
-    section: 'servers',
     about: 'The primary is rebuilding indexes that an earlier major version computed differently.',
     when: (view) => findOutdated(view, 'indexes'),
     because: (indexes) =>
@@ -87,7 +84,6 @@ export const collationRules: readonly Rule[] = [
   }),
   rule<TruncatedNameList>({
     id: 'columns-outdated',
-    section: 'servers',
     about: 'Columns hold text search values that an earlier major version computed differently.',
     when: findUnconfirmedColumns,
     because: (columns, { spec }) => describeOutdatedColumns(columns, spec.cluster),

@@ -314,7 +314,6 @@ const withRollout = (
 export const configurationRules: readonly Rule[] = [
   rule<ServerView>({
     id: 'restart-rolled-back',
-    section: 'configuration',
     about:
       'Aborts a rolling restart when a server fails to start with the new settings and reverts to the previous settings.',
     when: ({ state, servers }) =>
@@ -332,7 +331,6 @@ export const configurationRules: readonly Rule[] = [
   }),
   rule<readonly Refusal[]>({
     id: 'settings-refused',
-    section: 'configuration',
     about:
       'PostgreSQL rejected the settings in the spec. The servers keep their previous settings.',
     when: (view) => {
@@ -345,7 +343,6 @@ export const configurationRules: readonly Rule[] = [
   }),
   rule<Update>({
     id: 'update-begin',
-    section: 'configuration',
     about: "Starts updating the primary's Swarm service once all other servers are up to date.",
     when: (view) => {
       const update = updateOfPrimary(view);
@@ -363,7 +360,6 @@ export const configurationRules: readonly Rule[] = [
   }),
   rule<Update>({
     id: 'update-pending',
-    section: 'configuration',
     about: "The primary's service differs from the spec but cannot be updated yet.",
     when: updateOfPrimary,
     because: (update, view) => {
@@ -375,7 +371,6 @@ export const configurationRules: readonly Rule[] = [
   }),
   rule<string>({
     id: 'update-postponed',
-    section: 'configuration',
     about: "A standby's service differs from the spec but cannot be updated yet.",
     when: describePostponedStandby,
     because: (text) => text,
@@ -383,7 +378,6 @@ export const configurationRules: readonly Rule[] = [
   }),
   rule<RestartPlan & { because: string }>({
     id: 'restart-begin',
-    section: 'configuration',
     about: 'Starts a rolling restart when changed settings require a restart.',
     when: rolloutStart,
     because: ({ because, servers }) =>
@@ -396,7 +390,6 @@ export const configurationRules: readonly Rule[] = [
   }),
   rule<string>({
     id: 'restart-replanned',
-    section: 'configuration',
     about: 'Ends a rolling restart that a later edit has outdated, so that it is planned again.',
     when: findOutdatedRollout,
     because: (because) => because,
@@ -408,7 +401,6 @@ export const configurationRules: readonly Rule[] = [
   }),
   rule<string>({
     id: 'restart-in-place',
-    section: 'configuration',
     about:
       'Restarts the primary in place if no standby can take over, or if a switchover could empty unlogged tables or abandon logical slots.',
     when: findReasonToSkipSwitchover,
@@ -421,7 +413,6 @@ export const configurationRules: readonly Rule[] = [
   }),
   rule<readonly ServerView[]>({
     id: 'restart-pending',
-    section: 'configuration',
     about: 'A changed setting takes effect only when PostgreSQL is restarted.',
     when: (view) => {
       const pending = view.servers.filter(

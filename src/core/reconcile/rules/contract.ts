@@ -69,7 +69,6 @@ const offerAfterNarrowing = (view: ClusterView): LeaseContract | null =>
 export const leaseContractRules: readonly Rule[] = [
   rule<PromotionRequest>({
     id: 'promotion-terms-over',
-    section: 'contract',
     about:
       'Clears `--primary-is-dead` and `--accept-data-loss` from a promotion request if the primary is still accepting writes.',
     when: (view) => (isSettled(view) ? findStaleForcedPromotion(view) : null),
@@ -83,7 +82,6 @@ export const leaseContractRules: readonly Rule[] = [
   }),
   rule<{ next: LeaseContract | null }>({
     id: 'contract-narrow',
-    section: 'contract',
     about:
       'Records a change to the failover settings before the primary applies it. This order is required when removing a failover candidate, lengthening or disabling the lease, or allowing lease extensions while one standby is unreachable.',
     when: (view) => {
@@ -99,7 +97,6 @@ export const leaseContractRules: readonly Rule[] = [
   }),
   rule<{ next: LeaseContract | null }>({
     id: 'contract-offer',
-    section: 'contract',
     about:
       'Sends changed failover settings to the primary under a new revision, so that an earlier report cannot confirm them.',
     when: (view) => {
@@ -120,7 +117,6 @@ export const leaseContractRules: readonly Rule[] = [
   }),
   rule<{ next: LeaseContract }>({
     id: 'contract-widen',
-    section: 'contract',
     about:
       'Records the lease duration and the failover candidates after the primary has confirmed them.',
     when: (view) => {

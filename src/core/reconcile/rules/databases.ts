@@ -158,7 +158,6 @@ function describeMissingDatabaseChange(view: ClusterView): string | null {
 export const databaseRules: readonly Rule[] = [
   rule<readonly MissingDatabase[]>({
     id: 'databases-missing',
-    section: 'servers',
     about: 'A declared database was dropped, or the restored or imported data lacks it.',
     when: (view) => {
       const missing = listMissingDatabases(view);
@@ -170,7 +169,6 @@ export const databaseRules: readonly Rule[] = [
   }),
   rule<string>({
     id: 'databases-record',
-    section: 'servers',
     about: 'Records that a declared database is missing, or is no longer missing.',
     when: describeMissingDatabaseChange,
     because: (message) => message,
@@ -183,7 +181,6 @@ export const databaseRules: readonly Rule[] = [
   }),
   rule<Difference>({
     id: 'databases-differ',
-    section: 'servers',
     about: 'A role, database or extension does not match the spec.',
     when: findDifference,
     because: ({ sentence }) => sentence,
@@ -191,7 +188,6 @@ export const databaseRules: readonly Rule[] = [
   }),
   rule<LogicalDifference>({
     id: 'replication-of-tables',
-    section: 'servers',
     about:
       'A publication or subscription does not match the spec, or changes are not being replicated.',
     when: findLogicalDifference,

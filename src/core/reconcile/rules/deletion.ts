@@ -86,7 +86,6 @@ const describeLostNode = ({ nodeId }: ServerView, { swarm, spec }: ClusterView):
 export const deletionRules: readonly Rule[] = [
   rule<Pick<ObservedService, 'id' | 'name'>>({
     id: 'delete-service',
-    section: 'deletion',
     about: 'Removes the services of a deleted cluster, starting with the primary.',
     when: nextService,
     because: ({ name }) => `the cluster is being deleted and service ${name} still exists`,
@@ -95,7 +94,6 @@ export const deletionRules: readonly Rule[] = [
   }),
   rule<true>({
     id: 'delete-await-stop',
-    section: 'deletion',
     about: 'Waits for PostgreSQL to shut down cleanly before removing the remaining objects.',
     when: (view) => (isDeleted(view) && isRunning(view) ? true : null),
     because: (_, view) => describeRemainingTasks(view),
@@ -103,7 +101,6 @@ export const deletionRules: readonly Rule[] = [
   }),
   rule<string>({
     id: 'delete-volumes-expired',
-    section: 'deletion',
     about: 'Keeps the volumes if their removal was requested more than an hour ago.',
     when: (view) => (volumesLeft(view) === null ? null : expiredRequestTime(view)),
     because: (requestedAt, { spec }) =>
@@ -113,7 +110,6 @@ export const deletionRules: readonly Rule[] = [
   }),
   rule<ServerView>({
     id: 'delete-volumes',
-    section: 'deletion',
     about: 'Removes the volumes if the user requested their deletion.',
     when: (view) => (isDeleted(view) && !isRunning(view) ? volumesLeft(view) : null),
     because: (server, view) =>
@@ -131,7 +127,6 @@ export const deletionRules: readonly Rule[] = [
   }),
   rule<ObservedNetwork>({
     id: 'delete-network',
-    section: 'deletion',
     about: "Removes the cluster's network once it is no longer in use.",
     when: (view) => {
       if (!isDeleted(view) || isRunning(view)) return null;
@@ -159,7 +154,6 @@ export const deletionRules: readonly Rule[] = [
   }),
   rule<readonly ObservedSecret[]>({
     id: 'delete-secrets',
-    section: 'deletion',
     about: "Removes the cluster's secrets once they are no longer in use.",
     when: (view) => {
       const secrets = view.swarm?.secrets ?? [];
@@ -171,7 +165,6 @@ export const deletionRules: readonly Rule[] = [
   }),
   rule<true>({
     id: 'delete-records',
-    section: 'deletion',
     about: "Removes the cluster's records after all of its Swarm objects have been removed.",
     when: (view) => (isDeleted(view) && view.swarm !== null && !isRunning(view) ? true : null),
     because: () => "all of the cluster's Swarm objects have been removed",

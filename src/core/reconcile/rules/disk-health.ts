@@ -7,7 +7,6 @@ import { rule, type Rule } from './rule';
 export const diskHealthRules: readonly Rule[] = [
   rule<string>({
     id: 'primary-disk-fault',
-    section: 'servers',
     about:
       'The primary cannot commit because its data disk is hung or returning errors, and a failover has not started.',
     when: (view) => {
@@ -23,7 +22,6 @@ export const diskHealthRules: readonly Rule[] = [
   }),
   rule<readonly ServerView[]>({
     id: 'data-disk-fault',
-    section: 'servers',
     about:
       "A server's data disk is hung or returning errors. The server cannot be promoted until the disk recovers.",
     when: ({ servers }) => {

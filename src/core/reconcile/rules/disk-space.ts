@@ -54,7 +54,6 @@ export const diskSpaceRules: readonly Rule[] = [
   }),
   rule<readonly LeftoverSlot[]>({
     id: 'slot-left',
-    section: 'servers',
     about:
       'An inactive logical replication slot on a standby is retaining a large amount of WAL or blocking slot synchronization. The slot is usually left over from when the server was the primary.',
     when: (view) => {
@@ -121,7 +120,6 @@ function filling(volume: {
   return rule<readonly LowSpaceVolume[]>({
     id,
     about,
-    section: 'archive',
     when: (view) => {
       const found = view.servers.flatMap((server) => {
         const space = getSpace(server, view);

@@ -17,7 +17,6 @@ interface ScheduleChange {
 export const drillScheduleRules: readonly Rule[] = [
   rule<ScheduleChange>({
     id: 'drill-schedule',
-    section: 'backup',
     about:
       'Records a new, changed or removed restore drill schedule. Runs that were due before the change are skipped.',
     when: (view) => {
@@ -38,7 +37,6 @@ export const drillScheduleRules: readonly Rule[] = [
   }),
   rule<ScheduleState>({
     id: 'drill-due',
-    section: 'backup',
     about:
       'Requests a scheduled restore drill when it is due, provided that a server is available and no operation conflicts with it.',
     when: (view) => {

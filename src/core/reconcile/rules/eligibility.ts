@@ -23,7 +23,6 @@ const canStore = ({ state: { paused, change } }: ClusterView): boolean =>
 export const failoverEligibilityRules: readonly Rule[] = [
   rule<Omit<PrimaryPosition, 'term'>>({
     id: STORE_PRIMARY_LSN_RULE_ID,
-    section: 'failover',
     about:
       "Stores the primary's WAL position, at most every 30 seconds, while a standby's lag is unknown or exceeds `failover.maxLag`. With synchronous replication, also stores the positions that the standbys have confirmed.",
     when: (view) => (canStore(view) ? findPrimaryPositionToStore(view) : null),
@@ -41,7 +40,6 @@ export const failoverEligibilityRules: readonly Rule[] = [
   }),
   rule<{ slots: readonly string[] | null }>({
     id: 'subscriber-standbys-store',
-    section: 'failover',
     about:
       'Records the standbys in `synchronized_standby_slots`. A removal is recorded before the setting changes, and an addition is recorded afterwards.',
     when: (view) => (canStore(view) ? findSynchronizedSlotsToStore(view) : null),

@@ -217,7 +217,6 @@ export function findEndpointNodeProblem({ spec, swarm }: ClusterView): string | 
 export const endpointRules: readonly Rule[] = [
   rule<string>({
     id: 'endpoint-node-unresolved',
-    section: 'endpoints',
     about: "An endpoint's node selector does not match exactly one node.",
     when: findEndpointNodeProblem,
     because: (problem) => problem,
@@ -225,7 +224,6 @@ export const endpointRules: readonly Rule[] = [
   }),
   rule<ServerView>({
     id: 'endpoint-too-old',
-    section: 'endpoints',
     about: 'A server runs an earlier version of pgswarm that does not support endpoints.',
     when: findOutdatedServer,
     because: ({ name }, { spec }) =>
@@ -234,7 +232,6 @@ export const endpointRules: readonly Rule[] = [
   }),
   rule<true>({
     id: 'endpoint-network-create',
-    section: 'endpoints',
     about: 'Creates the application network if it does not exist.',
     when: missingNetwork,
     because: (_, view) => `the network ${endpointsOf(view)?.network.name ?? ''} does not exist`,
@@ -245,7 +242,6 @@ export const endpointRules: readonly Rule[] = [
   }),
   rule<true>({
     id: 'endpoint-secret-create',
-    section: 'endpoints',
     about: 'Creates the endpoint secret if it does not exist.',
     when: missingSecret,
     because: () => 'the endpoint secret does not exist',
@@ -256,7 +252,6 @@ export const endpointRules: readonly Rule[] = [
   }),
   rule<readonly DesiredService[]>({
     id: 'endpoint-create',
-    section: 'endpoints',
     about:
       'Creates the service for a new endpoint, or recreates a service that was removed manually.',
     when: missingServices,
@@ -266,7 +261,6 @@ export const endpointRules: readonly Rule[] = [
   }),
   rule<Drift>({
     id: 'endpoint-update',
-    section: 'endpoints',
     about: 'Updates endpoint services that differ from the spec, one at a time.',
     when: nextUpdate,
     because: ({ desired, paths }) => `${desired.name} differs from the spec: ${paths.join(', ')}`,
@@ -282,7 +276,6 @@ export const endpointRules: readonly Rule[] = [
   }),
   rule<readonly StoppedEndpoint[]>({
     id: 'endpoint-waits',
-    section: 'endpoints',
     about: 'An endpoint is not running. Clients can use the other endpoints.',
     when: findStoppedEndpoints,
     because: (found) =>
@@ -296,7 +289,6 @@ export const endpointRules: readonly Rule[] = [
   }),
   rule<Drift>({
     id: 'endpoint-update-waits',
-    section: 'endpoints',
     about: 'An endpoint differs from the spec, and has not been updated yet.',
     when: (view) => drifts(view, false)[0] ?? null,
     because: ({ desired, paths }, view) =>

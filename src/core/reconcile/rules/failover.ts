@@ -34,6 +34,7 @@ import {
   findConfirmedShutdownReport,
   type ActiveRoleChange,
 } from './promotion';
+import { isSilentOrDown } from '../../availability/restarts/gate';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import {
   describeUnconfirmedPeers,
@@ -183,7 +184,6 @@ const describeRejections = ({ rejected }: CandidateEvaluation): string =>
 export const failoverRules: readonly Rule[] = [
   rule<PrimaryFailure & { evaluation: CandidateEvaluation }>({
     id: 'failover-begin',
-    section: 'failover',
     about:
       'Starts a failover when the primary has failed. The operator stops renewing the lease and asks every server for its WAL position.',
     when: (view) => {
@@ -224,7 +224,6 @@ export const failoverRules: readonly Rule[] = [
   }),
   rule<Election & { harmless: string }>({
     id: 'failover-count-again',
-    section: 'failover',
     about:
       'Collects the WAL positions again once the old primary can no longer write, because the earlier positions were not final.',
     when: (view) => {
@@ -244,7 +243,6 @@ export const failoverRules: readonly Rule[] = [
   }),
   rule<Election & { candidate: FailoverCandidate }>({
     id: 'failover-promote',
-    section: 'failover',
     about:
       'Promotes the best eligible standby and starts a new term once the old primary can no longer write.',
     when: (view) => {
@@ -285,7 +283,6 @@ export const failoverRules: readonly Rule[] = [
   }),
   rule<Election>({
     id: 'failover-undo',
-    section: 'failover',
     about:
       'Aborts the failover if the old primary returns and no eligible standby has all of its WAL, or if it is to be restored in place and no standby is eligible.',
     when: (view) => {
@@ -305,7 +302,8 @@ export const failoverRules: readonly Rule[] = [
   }),
   rule<Election>({
     id: 'failover-await',
-    section: 'failover',
+    mayRestartMeanwhile: isSilentOrDown,
+    assumesEarlierRules: true,
     about:
       'Waits until the old primary can no longer write and the standbys have reported their WAL positions.',
     when: (view) => {
@@ -337,7 +335,7 @@ export const failoverRules: readonly Rule[] = [
   }),
   rule<Election>({
     id: 'failover-no-candidate',
-    section: 'failover',
+    assumesEarlierRules: true,
     about:
       'The primary has failed and no standby can be promoted without data loss. The failover waits for an eligible server or for manual intervention.',
     when: election,
@@ -347,7 +345,7 @@ export const failoverRules: readonly Rule[] = [
   }),
   rule<PrimaryFailure & { evaluation: CandidateEvaluation }>({
     id: 'failover-impossible',
-    section: 'failover',
+    assumesEarlierRules: true,
     about:
       'The primary has failed and no standby is eligible for promotion. The operator waits for the primary to return.',
     when: (view) => {
@@ -360,7 +358,7 @@ export const failoverRules: readonly Rule[] = [
   }),
   rule<string>({
     id: 'failover-in-doubt',
-    section: 'failover',
+    assumesEarlierRules: true,
     about:
       'The primary is unreachable and the lease granted by the operator has expired. Failover waits until enough standbys confirm that they have not extended the lease.',
     when: describeUnconfirmedPeers,

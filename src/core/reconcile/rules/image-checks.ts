@@ -32,7 +32,6 @@ interface PendingCheck extends NeededImage {
 export const imageCheckRules: readonly Rule[] = [
   rule<readonly ObservedImageCheck[]>({
     id: 'image-check-end',
-    section: 'images',
     about:
       'Removes an image check or disk check once its node has been updated, or the image is no longer wanted.',
     when: (view) => {
@@ -48,7 +47,6 @@ export const imageCheckRules: readonly Rule[] = [
   }),
   rule<readonly NeededImage[]>({
     id: 'image-check-begin',
-    section: 'images',
     about:
       'Starts an idle container with a new image on each node, before any server is stopped for it.',
     when: (view) =>
@@ -63,7 +61,6 @@ export const imageCheckRules: readonly Rule[] = [
   }),
   rule<readonly DesiredService[]>({
     id: 'settings-check-begin',
-    section: 'images',
     about:
       'Starts an idle container with new resource or logging settings, before a server is stopped for them.',
     when: (view) =>
@@ -78,7 +75,6 @@ export const imageCheckRules: readonly Rule[] = [
   }),
   rule<NeededImage & { readonly missing: string; readonly isCollation: boolean }>({
     id: 'image-unsuitable',
-    section: 'images',
     about:
       "The new image cannot run the cluster's data, so all servers and endpoints keep the old one.",
     when: (view) =>
@@ -98,7 +94,6 @@ export const imageCheckRules: readonly Rule[] = [
   }),
   rule<string>({
     id: 'image-changes-collations',
-    section: 'images',
     about: 'An updated standby has found different collation versions, so the update stops.',
     when: describeCollationChange,
     because: (change) => `the update has stopped, because ${change}`,
@@ -106,7 +101,6 @@ export const imageCheckRules: readonly Rule[] = [
   }),
   rule<PendingCheck>({
     id: 'image-check-waits',
-    section: 'images',
     about: 'A node does not have the new image yet, so all servers and endpoints keep the old one.',
     when: (view) => {
       const pending = listNeededImages(view).flatMap((needed) => {

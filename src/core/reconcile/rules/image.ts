@@ -33,7 +33,6 @@ function dueImage(view: ClusterView): string | null {
 export const imageRules: readonly Rule[] = [
   rule<string>({
     id: 'record-image',
-    section: 'objects',
     about: "Records the servers' current image, so that upgrading the operator does not change it.",
     when: unrecordedImage,
     because: (image) => `the servers' current image ${image} has not been recorded yet`,
@@ -45,7 +44,6 @@ export const imageRules: readonly Rule[] = [
   }),
   rule<string>({
     id: 'upgrade-window',
-    section: 'objects',
     about: "Upgrades the servers to the operator's image during the update window.",
     when: dueImage,
     because: (image) => `the update window is open and image ${image} is available`,

@@ -204,15 +204,13 @@ const transitionRule = (
 ): Rule =>
   rule<Transition>({
     id,
-    section: 'import',
     about,
     when,
     because: ({ message }) => message,
     steps: record,
   });
 
-/** These rules precede those that can block, because the source is closed while a cutover waits. */
-export const importRules: readonly Rule[] = [
+const cutoverEndRules: readonly Rule[] = [
   transitionRule(
     'cutover-found',
     'Opens the cluster if its data shows a cutover that the state record lacks.',
@@ -228,6 +226,11 @@ export const importRules: readonly Rule[] = [
     'Opens the cluster once the source is closed and its last change is applied, or abandons a failed cutover so that the source is reopened.',
     findCutoverResult,
   ),
+];
+
+export const importRules: readonly Rule[] = [
+  // A cutover must end, because neither the source nor the cluster accepts clients until it does.
+  ...cutoverEndRules.map((each): Rule => ({ ...each, actsWhilePaused: true })),
   transitionRule('cutover-begin', 'Starts a requested cutover on the primary.', findCutoverStart),
   transitionRule(
     'import-copied',
@@ -245,7 +248,6 @@ export const importRules: readonly Rule[] = [
 export const importWaitRules: readonly Rule[] = [
   rule<ReturnType<typeof describeClosedImport>>({
     id: 'import-waits',
-    section: 'import',
     about: 'The cluster holds an import and does not accept clients yet.',
     when: (view) =>
       (isClosedForImport(view.state) || isOpeningAfterImport(view)) &&

@@ -74,7 +74,6 @@ function findUnusedSecrets(view: ClusterView): readonly ObservedSecret[] | null 
 export const keyRotationRules: readonly Rule[] = [
   rule<true>({
     id: 'keys-unknown',
-    section: 'keys',
     about:
       'The servers use a root key that this operator does not have, so the operator leaves their services and secrets unchanged.',
     when: (view) => (operatorHasActiveKey(view) ? null : true),
@@ -84,7 +83,6 @@ export const keyRotationRules: readonly Rule[] = [
   }),
   rule<string>({
     id: 'keys-wait',
-    section: 'keys',
     about: 'A root key rotation is in progress, but the cluster cannot switch to the new key yet.',
     when: findKeyRotationBlocker,
     because: (obstacle) => `the new root key is not in use yet: ${obstacle}`,
@@ -92,7 +90,6 @@ export const keyRotationRules: readonly Rule[] = [
   }),
   rule<string>({
     id: 'keys-use',
-    section: 'keys',
     about:
       'Switches to the new keys and rotates the generated passwords once every server has received the keys.',
     when: (view) =>
@@ -109,7 +106,6 @@ export const keyRotationRules: readonly Rule[] = [
   }),
   rule<true>({
     id: 'keys-over',
-    section: 'keys',
     about:
       'Completes a root key rotation once the previous keys have been removed from all servers.',
     when: (view) =>
@@ -127,7 +123,6 @@ export const keyRotationRules: readonly Rule[] = [
   }),
   rule<readonly ObservedSecret[]>({
     id: 'secrets-remove',
-    section: 'keys',
     about: 'Removes the secrets that contain the previous keys once no service uses them.',
     when: findUnusedSecrets,
     because: (left) =>

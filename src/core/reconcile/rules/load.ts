@@ -16,7 +16,7 @@ import { recordFileLoad, removeFileLoad } from '../transitions/file-loads';
 export const dumpLoadRules: readonly Rule[] = [
   rule<DumpLoadResult>({
     id: 'load-end',
-    section: 'backup',
+    actsWhilePaused: true,
     about: 'Records whether loading a dump succeeded, failed or was interrupted.',
     when: findLoadResult,
     because: describeResult,
@@ -28,7 +28,6 @@ export const dumpLoadRules: readonly Rule[] = [
   }),
   rule<{ readonly server: string; readonly bootId: string; readonly task: DumpLoadTask }>({
     id: 'load-begin',
-    section: 'backup',
     about: 'Starts loading a requested dump on the primary.',
     when: (view) => {
       const { load: task } = view.state;
@@ -47,7 +46,6 @@ export const dumpLoadRules: readonly Rule[] = [
   }),
   rule<DumpLoadTask>({
     id: 'load-waits',
-    section: 'backup',
     about: 'A dump is being loaded, or is waiting for the primary or for another operation.',
     when: ({ state }) => state.load,
     because: ({ request, begun }, view) => {
@@ -64,7 +62,6 @@ export const dumpLoadRules: readonly Rule[] = [
   }),
   rule<string>({
     id: 'load-interrupted',
-    section: 'backup',
     about: 'A load by a server older than 0.4.0 was interrupted while it was replacing a database.',
     when: findKeptDatabase,
     because: (name) =>
@@ -73,7 +70,6 @@ export const dumpLoadRules: readonly Rule[] = [
   }),
   rule<FileLoad>({
     id: 'file-load-check',
-    section: 'backup',
     about: 'Notes the time at which a command that loads a file has renewed its entry.',
     when: ({ state }) => state.fileLoads?.find(({ checkedAt }) => checkedAt === undefined) ?? null,
     because: ({ by }) => `${by} is loading a file`,
@@ -88,7 +84,6 @@ export const dumpLoadRules: readonly Rule[] = [
   }),
   rule<FileLoad>({
     id: 'file-load-expire',
-    section: 'backup',
     about: 'Stops waiting for the load of a file if its command no longer renews its entry.',
     when: findAbandonedFileLoad,
     because: ({ by }) => `the command with which ${by} was loading a file has stopped responding`,

@@ -57,7 +57,6 @@ function findUnrecordedDivergence({ servers, state }: ClusterView): ServerDiverg
 export const dataLossRules: readonly Rule[] = [
   rule<number>({
     id: 'record-timeline',
-    section: 'contract',
     about:
       "Records the primary's timeline, so that a standby on an earlier timeline is never promoted.",
     when: ({ primary, state }) => {
@@ -74,7 +73,6 @@ export const dataLossRules: readonly Rule[] = [
   }),
   rule<ServerDivergence>({
     id: 'record-loss',
-    section: 'contract',
     about:
       'Records the data lost in a failover or discarded by a restore, after a server has measured and saved the diverged WAL.',
     when: findUnrecordedDivergence,
@@ -90,7 +88,6 @@ export const dataLossRules: readonly Rule[] = [
   }),
   rule<DataLoss>({
     id: 'record-no-loss',
-    section: 'contract',
     about:
       'The old primary has rejoined the cluster and verified that no commits were lost in the failover.',
     when: findDisprovedDataLoss,
@@ -103,7 +100,6 @@ export const dataLossRules: readonly Rule[] = [
   }),
   rule<ServerInterruptions>({
     id: 'note-interruption',
-    section: 'contract',
     about: 'Records an event when PostgreSQL stops or terminates its sessions unexpectedly.',
     when: ({ servers, state }) => {
       for (const { name, report } of servers) {

@@ -119,7 +119,6 @@ const isFenced = (view: ClusterView, { name }: ServerView): boolean =>
 export const maintenanceRules: readonly Rule[] = [
   rule<ServerView>({
     id: 'checkpoint-stalled',
-    section: 'maintenance',
     about: 'The CHECKPOINT before a switchover, restart or backup is making no progress.',
     when: ({ servers }) => servers.find(({ report }) => report?.isCheckpointStalled) ?? null,
     because: ({ name }) => describeStalledCheckpoint(name),
@@ -127,7 +126,6 @@ export const maintenanceRules: readonly Rule[] = [
   }),
   rule<ServerView>({
     id: 'primary-fenced',
-    section: 'maintenance',
     about:
       'A user has fenced the primary. The cluster cannot accept writes, and no standby is promoted automatically.',
     when: (view) => (view.primary !== null && isFenced(view, view.primary) ? view.primary : null),
@@ -137,7 +135,6 @@ export const maintenanceRules: readonly Rule[] = [
   }),
   rule<readonly ServerView[]>({
     id: 'fenced-server',
-    section: 'maintenance',
     about: 'A user has fenced a standby.',
     when: (view) => {
       const fenced = view.servers.filter((each) => each !== view.primary && isFenced(view, each));
@@ -154,7 +151,6 @@ export const maintenanceRules: readonly Rule[] = [
   }),
   rule<CurrentRestart & { why: string }>({
     id: 'restart-next',
-    section: 'maintenance',
     about: 'Continues a rolling restart with the next server once the restarted server is healthy.',
     when: (view) => {
       const found = currentRestart(view);
@@ -170,7 +166,6 @@ export const maintenanceRules: readonly Rule[] = [
   }),
   rule<CurrentRestart>({
     id: 'restart-waits',
-    section: 'maintenance',
     about: 'A server is restarting. The remaining servers wait until it is healthy.',
     when: currentRestart,
     because: (found, view) => {
@@ -182,7 +177,6 @@ export const maintenanceRules: readonly Rule[] = [
   }),
   rule<{ name: string; why: string }>({
     id: 'reclone-over',
-    section: 'maintenance',
     about: 'Clears a reclone request that has completed or no longer applies.',
     when: (view) => {
       for (const pending of listPendingReclones(view)) {
@@ -200,7 +194,6 @@ export const maintenanceRules: readonly Rule[] = [
   }),
   rule<PendingReclone>({
     id: 'reclone-waits',
-    section: 'maintenance',
     about: "A standby is being recloned from the primary at a user's request.",
     when: (view) => listPendingReclones(view)[0] ?? null,
     because: describeRecloneProgress,

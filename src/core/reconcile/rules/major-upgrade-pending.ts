@@ -63,7 +63,6 @@ function findStartReason(task: MajorUpgradeTask, { spec, situation }: ClusterVie
 export const pendingMajorUpgradeRules: readonly Rule[] = [
   rule<number>({
     id: 'record-version',
-    section: 'upgrade',
     about: "Records the major version of the primary's data if it differs from the expected one.",
     when: findUnrecordedVersion,
     because: (version) => `the primary runs PostgreSQL ${version}`,
@@ -78,7 +77,6 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
   }),
   rule<ClusterState>({
     id: 'record-earlier-upgrades',
-    section: 'upgrade',
     about: 'Records the major upgrades that only the off-site store knows, after a recovery.',
     when: (view) => {
       const earlier = findOffSiteStore(view)?.earlier;
@@ -95,7 +93,6 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
   }),
   rule<MajorUpgradeTask>({
     id: 'major-upgrade-withdraw',
-    section: 'upgrade',
     about: 'Cancels a pending major upgrade if the spec no longer declares its version.',
     when: (view) => (findPending(view)?.to === declaredVersion(view) ? null : findPending(view)),
     because: ({ to }) => `the spec no longer declares PostgreSQL ${to}`,
@@ -107,7 +104,6 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
   }),
   rule<{ from: number; to: number }>({
     id: 'major-upgrade-declare',
-    section: 'upgrade',
     about: 'Records a major upgrade when the spec declares a later version than that of the data.',
     when: (view) => {
       const [from, to] = [view.spec.postgres.version, declaredVersion(view)];
@@ -123,7 +119,6 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
   }),
   rule<number>({
     id: 'major-version-older',
-    section: 'upgrade',
     about: 'The spec declares an earlier major version than that of the data.',
     when: (view) =>
       declaredVersion(view) < view.spec.postgres.version ? declaredVersion(view) : null,
@@ -133,7 +128,6 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
   }),
   rule<MajorUpgradeTask>({
     id: 'major-upgrade-rehearse-again',
-    section: 'upgrade',
     about: 'Discards the rehearsal of a pending major upgrade when the spec changes.',
     when: (view) => (findPending(view)?.generation === view.generation ? null : findPending(view)),
     because: () => 'the spec has changed since the rehearsal was requested',
@@ -146,7 +140,6 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
   }),
   rule<MajorUpgradeTask>({
     id: 'major-upgrade-backup',
-    section: 'upgrade',
     about:
       'Requests a base backup for the rehearsal if there is none other than the automatic one.',
     when: (view) => {
@@ -167,7 +160,6 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
   }),
   rule<MajorUpgradeTask>({
     id: 'major-upgrade-rehearse',
-    section: 'upgrade',
     about: 'Requests a restore drill that also runs pg_upgrade on the restored copy.',
     when: (view) => {
       const task = findUnblocked(view);
@@ -193,7 +185,6 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
   }),
   rule<string>({
     id: 'major-upgrade-refuse',
-    section: 'upgrade',
     about: 'Drops the confirmation of an upgrade that cannot begin, so that it never begins later.',
     when: (view) => {
       const task = findPending(view);
@@ -209,7 +200,6 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
   }),
   rule<{ reason: string; server: string; bootId: string }>({
     id: 'major-upgrade-begin',
-    section: 'upgrade',
     about: 'Begins a rehearsed major upgrade on confirmation, or during the update window.',
     when: (view) => {
       const task = findUnblocked(view);
@@ -235,7 +225,6 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
   }),
   rule<PendingUpgrade>({
     id: 'major-upgrade-pending',
-    section: 'upgrade',
     about: 'A major upgrade is waiting for its image, its rehearsal or a confirmation.',
     when: (view) => {
       const task = findPending(view);

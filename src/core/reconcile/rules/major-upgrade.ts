@@ -43,7 +43,6 @@ import {
 export const majorUpgradeRules: readonly Rule[] = [
   rule<StartedTask & { failure: string }>({
     id: 'major-upgrade-abort',
-    section: 'upgrade',
     about: 'Abandons a major upgrade that failed before the new version was started.',
     when: (view) => {
       const task = findInPhase(view, 'preparing', 'converting');
@@ -64,7 +63,6 @@ export const majorUpgradeRules: readonly Rule[] = [
   }),
   rule<StartedTask>({
     id: 'major-upgrade-aborted',
-    section: 'upgrade',
     about: 'Ends an abandoned upgrade once the primary is running again or needs a failover.',
     when: (view) => {
       const task = findInPhase(view, 'aborting');
@@ -81,7 +79,6 @@ export const majorUpgradeRules: readonly Rule[] = [
   }),
   rule<StartedTask>({
     id: 'major-upgrade-copied',
-    section: 'upgrade',
     about: 'Runs `pg_upgrade --check` once every server has copied its data for an undo.',
     when: (view) => {
       const task = findInPhase(view, 'preparing');
@@ -101,7 +98,6 @@ export const majorUpgradeRules: readonly Rule[] = [
   }),
   rule<StartedTask>({
     id: 'major-upgrade-stop',
-    section: 'upgrade',
     about: 'Pauses the clients and stops the primary once `pg_upgrade --check` has passed.',
     when: (view) => {
       const task = findInPhase(view, 'preparing');
@@ -124,7 +120,6 @@ export const majorUpgradeRules: readonly Rule[] = [
   }),
   rule<StartedTask & Conversion>({
     id: 'major-upgrade-commit',
-    section: 'upgrade',
     about: 'Starts the new version once pg_upgrade has succeeded and the old data is safe.',
     when: (view) => {
       const task = findInPhase(view, 'converting');
@@ -160,7 +155,6 @@ export const majorUpgradeRules: readonly Rule[] = [
   }),
   rule<StartedTask>({
     id: 'major-upgrade-started',
-    section: 'upgrade',
     about: 'Records the downtime and requests a backup once the new version acknowledges commits.',
     when: (view) => findResumed(view, 'starting'),
     because: ({ to }) => `PostgreSQL ${to} is running`,
@@ -176,7 +170,6 @@ export const majorUpgradeRules: readonly Rule[] = [
   }),
   rule<readonly string[]>({
     id: 'major-upgrade-finished',
-    section: 'upgrade',
     about: 'Records that the extensions and statistics have been updated.',
     when: (view) => {
       const task = findInPhase(view, 'upgraded');
@@ -196,7 +189,6 @@ export const majorUpgradeRules: readonly Rule[] = [
   }),
   rule<UndoRequest>({
     id: 'major-upgrade-undo-begin',
-    section: 'upgrade',
     about: 'Records when the write downtime of an undo began.',
     when: (view) => {
       const undo = findInPhase(view, 'undoing')?.undo;
@@ -214,7 +206,6 @@ export const majorUpgradeRules: readonly Rule[] = [
   }),
   rule<StartedTask & { target: ServerView }>({
     id: 'major-upgrade-undo',
-    section: 'upgrade',
     about: 'Makes a server with the old data the primary, once the new version has stopped.',
     when: (view) => {
       const task = findInPhase(view, 'undoing');
@@ -240,7 +231,6 @@ export const majorUpgradeRules: readonly Rule[] = [
   }),
   rule<StartedTask>({
     id: 'major-upgrade-undo-cancel',
-    section: 'upgrade',
     about: 'Restarts the new version if the old data became unavailable during an undo.',
     when: (view) => {
       const task = findInPhase(view, 'undoing');
@@ -256,7 +246,6 @@ export const majorUpgradeRules: readonly Rule[] = [
   }),
   rule<StartedTask>({
     id: 'major-upgrade-undone',
-    section: 'upgrade',
     about: 'Completes an undo and requests a backup once the old version accepts writes.',
     when: (view) => findResumed(view, 'reverting'),
     because: ({ from }) => `PostgreSQL ${from} is running`,
@@ -275,7 +264,8 @@ export const majorUpgradeRules: readonly Rule[] = [
   }),
   rule<StartedTask>({
     id: 'major-upgrade-await',
-    section: 'upgrade',
+    // A server that reports is left alone, because an upgrade works while PostgreSQL is stopped.
+    mayRestartMeanwhile: ({ report }) => report === null,
     about:
       'The primary is stopped for a major upgrade or its undo. All other changes are deferred.',
     when: (view) => findInPhase(view, 'converting', 'aborting', 'undoing'),
@@ -285,7 +275,6 @@ export const majorUpgradeRules: readonly Rule[] = [
   }),
   rule<StartedTask>({
     id: 'major-upgrade-waits',
-    section: 'upgrade',
     about: 'The primary is checking a major upgrade, or is starting after an upgrade or its undo.',
     when: (view) => findInPhase(view, 'preparing', 'starting', 'reverting'),
     because: describeUpgrade,

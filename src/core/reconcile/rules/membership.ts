@@ -108,7 +108,6 @@ function describePendingDelay({ name, spec }: ServerView, view: ClusterView): st
 export const membershipRules: readonly Rule[] = [
   rule<ServerView>({
     id: 'member-release',
-    section: 'members',
     about: 'Releases a removed server once the cluster no longer needs it. Its volumes are kept.',
     when: (view) =>
       listRemoved(view).find((server) => findReleaseBlocker(server, view) === null) ?? null,
@@ -125,7 +124,6 @@ export const membershipRules: readonly Rule[] = [
 export const pendingMembershipRules: readonly Rule[] = [
   rule<string>({
     id: 'node-differs',
-    section: 'members',
     about:
       "A server's declared node has changed. The server keeps running where its data is until it is recloned.",
     when: (view) => describeEach(view, (server) => describePendingMove(server, view)),
@@ -134,7 +132,6 @@ export const pendingMembershipRules: readonly Rule[] = [
   }),
   rule<string>({
     id: 'member-retained',
-    section: 'members',
     about: 'A server has been removed from the spec, but the cluster still needs it.',
     when: (view) =>
       describeEach(view, (server) =>
@@ -147,7 +144,6 @@ export const pendingMembershipRules: readonly Rule[] = [
   }),
   rule<string>({
     id: 'member-change-postponed',
-    section: 'members',
     about:
       "A server's new port is still in use, or commits still depend on a future delayed standby.",
     when: (view) =>
@@ -160,7 +156,6 @@ export const pendingMembershipRules: readonly Rule[] = [
   }),
   rule<ClusterState>({
     id: 'members-record',
-    section: 'members',
     about:
       'Records the servers, the nodes that hold their data and the durability in force, which must outlast an edit.',
     when: withCurrentMembers,

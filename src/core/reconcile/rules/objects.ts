@@ -190,7 +190,7 @@ const needsNewService = (server: ServerView, { primary }: ClusterView): boolean 
 export const swarmObjectRules: readonly Rule[] = [
   rule<ObservedNetwork>({
     id: 'network-overlaps',
-    section: 'objects',
+    appliesDuringRollback: true,
     about: "The cluster's subnet overlaps another network, so Swarm cannot allocate its addresses.",
     when: findOverlappingNetwork,
     because: (overlapping, view) =>
@@ -201,7 +201,6 @@ export const swarmObjectRules: readonly Rule[] = [
   }),
   rule<WrongNetwork>({
     id: 'network-differs',
-    section: 'objects',
     about:
       "The existing network's subnet or options differ from the spec. Swarm cannot change a network that is in use.",
     when: wrongNetwork,
@@ -211,7 +210,8 @@ export const swarmObjectRules: readonly Rule[] = [
   }),
   rule<true>({
     id: 'network-create',
-    section: 'objects',
+    appliesDuringRollback: true,
+    startsServers: true,
     about: "Creates the cluster's overlay network if it does not exist.",
     when: (view) => (missingNetwork(view) ? true : null),
     because: (_, view) => `the network ${networkName(view.spec.cluster)} does not exist`,
@@ -219,7 +219,6 @@ export const swarmObjectRules: readonly Rule[] = [
   }),
   rule<true>({
     id: 'proxy-network-create',
-    section: 'objects',
     about:
       'Creates the network between transparent endpoints and the servers if it does not exist.',
     when: ({ spec, swarm }) =>
@@ -231,7 +230,6 @@ export const swarmObjectRules: readonly Rule[] = [
   }),
   rule<ObservedNetwork>({
     id: 'proxy-network-waits',
-    section: 'objects',
     about: 'Swarm has not allocated a subnet for the proxy network yet.',
     when: findUnallocatedProxyNetwork,
     because: ({ name }) =>
@@ -240,7 +238,8 @@ export const swarmObjectRules: readonly Rule[] = [
   }),
   rule<readonly ReconcileStep[]>({
     id: 'secrets-create',
-    section: 'objects',
+    appliesDuringRollback: true,
+    startsServers: true,
     about:
       'Creates missing secrets. A recreated secret has the same value, because it is derived from the root key.',
     when: (view) => {
@@ -259,7 +258,7 @@ export const swarmObjectRules: readonly Rule[] = [
   }),
   rule<ServerView>({
     id: 'node-unresolved',
-    section: 'objects',
+    appliesDuringRollback: true,
     about: "A server's node selector does not match exactly one node.",
     when: (view) => view.servers.find(({ nodeProblem }) => nodeProblem !== null) ?? null,
     because: (server) => `${server.name}: ${server.nodeProblem ?? ''}`,
@@ -267,7 +266,6 @@ export const swarmObjectRules: readonly Rule[] = [
   }),
   rule<PortConflict>({
     id: 'port-shared',
-    section: 'objects',
     about:
       'Two servers use the same port on the same node because a node label was moved. Swarm can start only one of them.',
     when: findPortConflict,
@@ -277,7 +275,8 @@ export const swarmObjectRules: readonly Rule[] = [
   }),
   rule<readonly DesiredService[]>({
     id: 'services-create',
-    section: 'objects',
+    appliesDuringRollback: true,
+    startsServers: true,
     about:
       'Creates the service for a new server, or recreates a service that was removed manually. Existing volumes are reused.',
     when: (view) => {
@@ -296,7 +295,8 @@ export const swarmObjectRules: readonly Rule[] = [
   }),
   rule<ServiceDrift>({
     id: 'service-update',
-    section: 'objects',
+    appliesDuringRollback: true,
+    startsServers: true,
     about:
       'Updates a service after a manual edit or a change to the spec or image. Servers are updated one at a time, standbys first.',
     when: nextUpdate,
@@ -315,7 +315,7 @@ export const swarmObjectRules: readonly Rule[] = [
   }),
   rule<FailedImagePull>({
     id: 'image-again',
-    section: 'objects',
+    appliesDuringRollback: true,
     about:
       "Retries a failed image pull by resubmitting the service with this operator's registry credentials.",
     when: findFailedImagePull,
@@ -333,7 +333,6 @@ export const swarmObjectRules: readonly Rule[] = [
   }),
   rule<ObservedService>({
     id: 'service-remove',
-    section: 'objects',
     about: 'Removes a service that is no longer in the spec. Its volumes are kept.',
     when: (view) => {
       const { desired } = view;

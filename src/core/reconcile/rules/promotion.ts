@@ -23,6 +23,7 @@ import {
   activePrimaryOverride,
   isSwitchoverDeclared,
 } from '../../availability/membership/succession';
+import { isSilentOrDown } from '../../availability/restarts/gate';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { syncStateForNewPrimary } from '../../availability/replication/sync-candidates';
 import { recordDataLossAssessment } from '../transitions/losses';
@@ -159,7 +160,6 @@ const downtimeSuffix = (ms: number | null): string =>
 export const promotionRules: readonly Rule[] = [
   rule<ActiveRoleChange & { timeline: number }>({
     id: 'promotion-finish',
-    section: 'switchover',
     about:
       'Completes the role change and records the write downtime once the new primary accepts writes.',
     when: (view) => {
@@ -203,7 +203,6 @@ export const promotionRules: readonly Rule[] = [
   }),
   rule<LastRoleChange>({
     id: 'promotion-answered',
-    section: 'switchover',
     about:
       'Records the end of the write downtime once the synchronous standbys are streaming from the new primary.',
     when: ({ state, situation }) => {
@@ -231,7 +230,7 @@ export const promotionRules: readonly Rule[] = [
 export const promotionWaitRules: readonly Rule[] = [
   rule<ActiveRoleChange>({
     id: 'promotion-await',
-    section: 'switchover',
+    mayRestartMeanwhile: isSilentOrDown,
     about:
       'The new primary is being promoted. All other changes to the cluster are deferred until the promotion completes.',
     when: (view) => findRoleChangeInPhase(view, 'promoting'),

@@ -9,7 +9,6 @@ import { buildStateUpdateSteps, rule, type Rule } from './rule';
 export const disasterRecoveryRules: readonly Rule[] = [
   rule<true>({
     id: 'recovery-data-missing',
-    section: 'bootstrap',
     about:
       'A cluster imported from a recovery file has empty volumes and no restore source. The operator waits instead of running initdb.',
     when: ({ spec, state, servers }) =>
@@ -25,7 +24,6 @@ export const disasterRecoveryRules: readonly Rule[] = [
   }),
   rule<true>({
     id: 'copy-replaces-original',
-    section: 'bootstrap',
     about:
       'Resumes the subscriptions and scheduled jobs of a restored cluster that replaces its source.',
     when: ({ spec, state }) => (state.isHeldCopy === true && replacesOriginal(spec) ? true : null),
@@ -38,7 +36,6 @@ export const disasterRecoveryRules: readonly Rule[] = [
   }),
   rule<LoginRotations>({
     id: 'passwords-inherit',
-    section: 'bootstrap',
     about: 'Records the password rotation state of the roles that already exist in the database.',
     when: ({ state, primary }) => {
       if (state.inheritedPasswords !== 'pending' || primary?.asPrimary == null) return null;
@@ -55,7 +52,6 @@ export const disasterRecoveryRules: readonly Rule[] = [
   }),
   rule<LoginRotations>({
     id: 'passwords-catch-up',
-    section: 'bootstrap',
     about:
       'Records a password rotation that the database has but a rolled-back state record lacks.',
     when: ({ state, primary }) => {

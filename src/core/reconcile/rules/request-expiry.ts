@@ -29,7 +29,6 @@ function findExpiredRequest({ state, situation, nowMs }: ClusterView): Operation
 export const requestExpiryRules: readonly Rule[] = [
   rule<Operation>({
     id: 'promotion-expired',
-    section: 'failover',
     about: 'Cancels a requested promotion that has not started within the `--wait` of its command.',
     when: findExpiredRequest,
     because: ({ description }) => `${description} did not start in time`,

@@ -365,7 +365,6 @@ function failbackHint({ declared, to }: PrimaryOverride, view: ClusterView): str
 export const switchoverRequestRules: readonly Rule[] = [
   rule<PrimaryOverride>({
     id: 'override-over',
-    section: 'failover',
     about:
       'Clears the failover override when the declared primary changes or matches the current primary, or when the current primary is removed, so that `spec.primary` is enforced again.',
     when: (view) =>
@@ -388,7 +387,6 @@ export const switchoverRequestRules: readonly Rule[] = [
   }),
   rule<Request>({
     id: 'switchover-begin',
-    section: 'request',
     about: 'Starts a switchover when a different primary is requested and the target is eligible.',
     when: (view) => {
       const request = findSwitchoverRequest(view);
@@ -412,7 +410,6 @@ export const switchoverRequestRules: readonly Rule[] = [
   }),
   rule<Request & { obstacle: SwitchoverBlocker }>({
     id: 'switchover-refused',
-    section: 'request',
     about: 'A switchover has been requested but cannot be performed safely at the moment.',
     when: (view) => {
       const request = findSwitchoverRequest(view);
@@ -424,7 +421,6 @@ export const switchoverRequestRules: readonly Rule[] = [
   }),
   rule<PrimaryOverride>({
     id: 'primary-diverged',
-    section: 'failover',
     about:
       'After a failover or manual promotion, the current primary differs from the declared primary. The current primary keeps its role until a user requests a switchover or automatic failback occurs.',
     when: activePrimaryOverride,

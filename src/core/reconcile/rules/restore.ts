@@ -88,7 +88,6 @@ const progressOf = ({ server, order }: RestoreAttempt): RestoreProgress | null =
 export const restoreRules: readonly Rule[] = [
   rule<RestoreAttempt & { feasibility: RestoreFeasibility }>({
     id: 'restore-refused',
-    section: 'restore',
     about: 'Rejects a restore whose recovery target is unreachable. No data is changed.',
     when: (view) => {
       const found = prospect(view);
@@ -106,7 +105,6 @@ export const restoreRules: readonly Rule[] = [
   }),
   rule<RestoreAttempt & { feasibility: RestoreFeasibility }>({
     id: 'restore-begin',
-    section: 'restore',
     about:
       'Once the recovery target is known to be reachable, stops PostgreSQL on all servers and starts recovery on a copy of the data.',
     when: (view) => {
@@ -123,7 +121,6 @@ export const restoreRules: readonly Rule[] = [
   }),
   rule<RestoreAttempt>({
     id: 'restore-look',
-    section: 'restore',
     about:
       'A server is checking whether the requested recovery target can be reached from its archive.',
     when: (view) => {
@@ -138,7 +135,6 @@ export const restoreRules: readonly Rule[] = [
   }),
   rule<RestoreAttempt>({
     id: 'restore-accept',
-    section: 'restore',
     about:
       'Promotes the restored server after a user accepts the restore. This starts a new term and a new timeline.',
     when: (view) => {
@@ -166,7 +162,6 @@ export const restoreRules: readonly Rule[] = [
   }),
   rule<RestoreAttempt>({
     id: 'restore-finish',
-    section: 'restore',
     about:
       'Completes the restore once the primary is running on the restored data. The other servers then rejoin as standbys.',
     when: (view) => {
@@ -186,7 +181,6 @@ export const restoreRules: readonly Rule[] = [
   }),
   rule<ActiveRestore>({
     id: 'restore-undone',
-    section: 'restore',
     about: 'Finishes undoing a restore once the original data is back in place.',
     when: (view) => {
       const found = attemptWithDecision(view, 'undo');
@@ -211,7 +205,6 @@ export const restoreRules: readonly Rule[] = [
   }),
   rule<RestoreAttempt>({
     id: 'restore-wait',
-    section: 'restore',
     about:
       'A restore is running, or is waiting for a user to accept it, undo it or choose a different recovery target.',
     when: (view) => {

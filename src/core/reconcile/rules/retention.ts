@@ -14,7 +14,8 @@ import { buildStateUpdateSteps, rule, type Rule } from './rule';
 export const retentionRules: readonly Rule[] = [
   rule<ActiveRetention>({
     id: 'retention-record',
-    section: 'backup',
+    // The servers keep deleting expired backups, so the policy must be on record before an edit.
+    actsWhilePaused: ({ state }) => state.retention === undefined,
     about: `Records the retention policy. A stricter policy takes effect after ${RETENTION_DELAY_TEXT}.`,
     when: (view) => {
       const { state, situation } = view;
@@ -48,7 +49,6 @@ export const retentionRules: readonly Rule[] = [
   }),
   rule<ActiveRetention>({
     id: 'retention-count',
-    section: 'backup',
     about: 'Records how much of the delay of a stricter retention policy has passed.',
     when: ({ state: { retention }, situation }) => {
       if (retention?.pending === undefined) return null;

@@ -23,21 +23,6 @@ import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { type ClusterState } from '../../model/state';
 import { recordBackupRequest } from '../transitions/backups';
 
-/**
- * The IDs of other rules that remain active after a rollback, because they are needed to start the
- * instance managers.
- */
-export const RULES_ALLOWED_DURING_ROLLBACK: readonly string[] = [
-  'swarm-unseen',
-  'network-overlaps',
-  'network-create',
-  'secrets-create',
-  'node-unresolved',
-  'services-create',
-  'service-update',
-  'image-again',
-];
-
 function describeHold({ evidence }: DetectedRollback, view: ClusterView): string {
   const newest = findServerWithNewestData(view);
   const silent = view.servers.filter(({ report }) => report === null).map(({ name }) => name);
@@ -79,7 +64,8 @@ function withNewBackup({ state, servers, situation }: ClusterView): ClusterState
 export const rollbackRules: readonly Rule[] = [
   rule<DetectedRollback>({
     id: 'rollback-detect',
-    section: 'rollback',
+    appliesDuringRollback: true,
+    actsWhilePaused: true,
     about:
       "Stops all servers when the history stored on a data volume shows that the state record or the primary's volume was rolled back.",
     when: (view) => {
@@ -97,7 +83,8 @@ export const rollbackRules: readonly Rule[] = [
   }),
   rule<ServerView>({
     id: 'rollback-catch-up',
-    section: 'rollback',
+    appliesDuringRollback: true,
+    actsWhilePaused: true,
     about:
       'Cancels pending requests if the state record was rolled back within the current term. Failover cannot rely on the synchronous standbys until they have been verified again.',
     when: (view) =>
@@ -116,7 +103,8 @@ export const rollbackRules: readonly Rule[] = [
   }),
   rule<number>({
     id: 'rollback-finish',
-    section: 'rollback',
+    appliesDuringRollback: true,
+    actsWhilePaused: true,
     about: 'Starts the standbys once the server chosen with `pgswarm resolve` accepts writes.',
     when: ({ state, primary }) =>
       state.rollback?.forkAbove !== undefined && primary?.report?.obeys?.term === state.term
@@ -131,7 +119,7 @@ export const rollbackRules: readonly Rule[] = [
   }),
   rule<DetectedRollback>({
     id: 'rollback-await',
-    section: 'rollback',
+    appliesDuringRollback: true,
     about:
       'After the state record or a volume has been rolled back, waits until a user has chosen which data to keep and the chosen server has been promoted.',
     when: ({ state }) => state.rollback ?? null,

@@ -3,7 +3,7 @@
  * to take. A rule that matches but returns no steps is considered to be waiting. Its explanation is
  * reported, and later rules can still act unless it sets `blocks`.
  */
-import { type ClusterView } from '../../model/situation';
+import { type ClusterView, type ServerView } from '../../model/situation';
 import { type ClusterState } from '../../model/state';
 import { type WriteStateRecordStep, type ReconcileStep } from '../../model/steps';
 import { describeServerStates, describeSpecSource } from '../history';
@@ -11,37 +11,32 @@ import { appendClusterEvent } from '../transitions/roles';
 import { advanceTermHistory } from '../../availability/outdated-state/lineage';
 import { type FailedCondition } from '../../model/condition-result';
 
-export type RuleSection =
-  | 'deletion'
-  | 'rollback'
-  | 'safety'
-  | 'failover'
-  | 'switchover'
-  | 'contract'
-  | 'synchronous'
-  | 'images'
-  | 'objects'
-  | 'bootstrap'
-  | 'import'
-  | 'members'
-  | 'servers'
-  | 'storage'
-  | 'endpoints'
-  | 'keys'
-  | 'archive'
-  | 'backup'
-  | 'restore'
-  | 'upgrade'
-  | 'configuration'
-  | 'maintenance'
-  | 'request';
-
-export interface Rule {
+interface RuleProperties {
   /** A stable, unique ID that appears in logs, events, the status and the documentation. */
   readonly id: string;
-  readonly section: RuleSection;
   /** A one-sentence description, from which the rule reference is generated. */
   readonly about: string;
+  /**
+   * Lets the rule act in a paused cluster. A pause does not stop the work that a server has begun,
+   * so the rules that record its result have this property, as do those that handle a rollback.
+   */
+  readonly actsWhilePaused?: true | ((view: ClusterView) => boolean);
+  /** Set if the rule handles a rollback, or is needed to start the instance managers during one. */
+  readonly appliesDuringRollback?: true;
+  /**
+   * Set for a blocking rule that could wait forever for a server whose service is missing or
+   * misplaced. The rules with `startsServers` act during the wait, and may restart these servers.
+   */
+  readonly mayRestartMeanwhile?: (server: ServerView, view: ClusterView) => boolean;
+  readonly startsServers?: true;
+  /**
+   * Set if a result such as "no server can take over" is valid only if no earlier rule has matched.
+   * The rule then raises its condition only when `decide` has reached it.
+   */
+  readonly assumesEarlierRules?: true;
+}
+
+export interface Rule extends RuleProperties {
   readonly raisesCondition: boolean;
   /** Returns null if the rule does not match. */
   readonly evaluate: (view: ClusterView) => RuleOutcome | null;
@@ -57,10 +52,7 @@ export interface RuleOutcome {
   readonly condition: FailedCondition | null;
 }
 
-interface Definition<Found> {
-  readonly id: string;
-  readonly section: RuleSection;
-  readonly about: string;
+interface Definition<Found> extends RuleProperties {
   /**
    * Returns the match that is passed to the other callbacks, or null if the rule does not apply.
    */
@@ -72,11 +64,9 @@ interface Definition<Found> {
 }
 
 export function rule<Found>(definition: Definition<Found>): Rule {
-  const { id, section, about, when, because, steps, condition, blocks = false } = definition;
+  const { when, because, steps, condition, blocks = false, ...properties } = definition;
   return {
-    id,
-    section,
-    about,
+    ...properties,
     raisesCondition: condition !== undefined,
     evaluate: (view) => {
       const found = when(view);
@@ -84,7 +74,7 @@ export function rule<Found>(definition: Definition<Found>): Rule {
       return {
         because: because(found, view),
         steps: (steps?.(found, view) ?? []).map((step) =>
-          step.kind === 'next-record' ? recordStep(id, step, view) : step,
+          step.kind === 'next-record' ? recordStep(properties.id, step, view) : step,
         ),
         blocks,
         condition: (typeof condition === 'function' ? condition(found) : condition) ?? null,

@@ -18,7 +18,7 @@ const KINDS: Readonly<Record<RoleChange['kind'], true>> = {
 export const safetyRules: readonly Rule[] = [
   rule<true>({
     id: 'swarm-unseen',
-    section: 'safety',
+    appliesDuringRollback: true,
     about:
       'Swarm has not responded recently. The operator does not create or change Swarm objects while their state is unknown.',
     when: ({ swarm }) => (swarm === null ? true : null),
@@ -27,7 +27,6 @@ export const safetyRules: readonly Rule[] = [
   }),
   rule<RoleChange>({
     id: 'change-unknown',
-    section: 'safety',
     about:
       'A newer operator started a role change that this version does not support. The operator takes no action.',
     when: ({ state: { change } }) =>
@@ -39,7 +38,6 @@ export const safetyRules: readonly Rule[] = [
   }),
   rule<ServerView>({
     id: 'second-primary',
-    section: 'safety',
     about:
       'A server other than the recorded primary is accepting writes. The operator instructs that server to stop.',
     when: ({ servers, state }) =>

@@ -30,7 +30,6 @@ interface DueSchedule {
 export const backupScheduleRules: readonly Rule[] = [
   rule<Schedules>({
     id: 'schedules-follow',
-    section: 'backup',
     about:
       'Records new, changed, suspended or removed backup schedules. Runs that were due before the change are skipped.',
     when: (view) => {
@@ -59,7 +58,6 @@ export const backupScheduleRules: readonly Rule[] = [
   }),
   rule<DueSchedule>({
     id: 'schedule-due',
-    section: 'backup',
     about:
       'Requests a scheduled backup when it is due, provided that a server is available and no operation conflicts with it. A single backup makes up for all missed runs.',
     when: (view) => {
@@ -96,7 +94,6 @@ export const backupScheduleRules: readonly Rule[] = [
   }),
   rule<DueSchedule>({
     id: 'schedule-waits',
-    section: 'backup',
     about: 'A scheduled backup is due, but no server is available to take it.',
     when: (view) => (view.state.backup === null ? (findDueSchedules(view)[0] ?? null) : null),
     because: ({ spec, since }, view) =>

@@ -39,7 +39,7 @@ interface Choice {
 export const scratchRestoreRules: readonly Rule[] = [
   rule<ScratchRestoreResult>({
     id: 'rehearsal-end',
-    section: 'backup',
+    actsWhilePaused: true,
     about: 'Records the result when a restore drill finishes, or when a preview fails or expires.',
     when: (view) => {
       const begun = view.state.rehearsal?.begun ?? null;
@@ -59,7 +59,6 @@ export const scratchRestoreRules: readonly Rule[] = [
   }),
   rule<ScratchRestoreTask>({
     id: 'rehearsal-again',
-    section: 'backup',
     about:
       'Retries a restore drill or preview that was interrupted by a role change, by the failure of its server or by higher-priority work.',
     when: (view) => (findScratchRestoreInterruption(view) === null ? null : view.state.rehearsal),
@@ -72,7 +71,6 @@ export const scratchRestoreRules: readonly Rule[] = [
   }),
   rule<Choice>({
     id: 'rehearsal-begin',
-    section: 'backup',
     about: 'Starts a requested restore drill or preview, preferably on a standby.',
     when: (view) => {
       const { rehearsal } = view.state;
@@ -107,7 +105,6 @@ export const scratchRestoreRules: readonly Rule[] = [
   }),
   rule<ScratchRestoreTask>({
     id: 'rehearsal-waits',
-    section: 'backup',
     about:
       'A restore drill or preview is running or waiting for a server, or a preview is open for inspection.',
     when: ({ state }) => state.rehearsal,
@@ -118,7 +115,6 @@ export const scratchRestoreRules: readonly Rule[] = [
   }),
   rule<ScratchRestoreResult>({
     id: 'drill-failed',
-    section: 'backup',
     about: 'The last restore drill failed.',
     when: ({ state: { lastDrill } }) => (lastDrill?.problem == null ? null : lastDrill),
     because: ({ server, at, problem, isRemote }) =>

@@ -37,7 +37,6 @@ const isInitialised = ({ state }: ClusterView): boolean => state.systemIdentifie
 export const serverRules: readonly Rule[] = [
   rule<VolumeTag>({
     id: 'record-volume',
-    section: 'servers',
     about:
       'Records the ID of a newly populated data volume, so that a missing or replaced volume can be detected.',
     when: (view) => {
@@ -60,7 +59,6 @@ export const serverRules: readonly Rule[] = [
   }),
   rule<{ server: ServerView; because: string }>({
     id: 'volume-refused',
-    section: 'servers',
     about:
       "A server's data volume is unexpectedly empty, contains unknown files or has been replaced. The volume is left unchanged.",
     when: (view) => {
@@ -78,7 +76,6 @@ export const serverRules: readonly Rule[] = [
   }),
   rule<ServerView>({
     id: 'primary-silent',
-    section: 'servers',
     about:
       'The primary is not accepting writes. The operator waits for it to recover; this rule does not start a failover.',
     when: ({ primary, state }) =>
@@ -102,7 +99,6 @@ export const serverRules: readonly Rule[] = [
   }),
   rule<{ server: ServerView; isNew: boolean }>({
     id: 'standby-not-streaming',
-    section: 'servers',
     about:
       'A standby is being cloned, is starting, is not reporting, or is not streaming from the primary.',
     when: (view) => {
@@ -124,7 +120,6 @@ export const serverRules: readonly Rule[] = [
   }),
   rule<readonly string[]>({
     id: 'upstream-passed-over',
-    section: 'servers',
     about:
       'A standby is temporarily streaming from a different server because its declared upstream cannot relay WAL.',
     when: (view) => {
@@ -143,7 +138,6 @@ export const serverRules: readonly Rule[] = [
   }),
   rule<ServerView>({
     id: 'volume-full',
-    section: 'servers',
     about: 'A data volume is full. PostgreSQL keeps running but rejects writes.',
     when: (view) => view.servers.find(isDataVolumeFull) ?? null,
     because: (server, view) =>

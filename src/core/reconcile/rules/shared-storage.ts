@@ -10,7 +10,6 @@ import { setSharedDataOwner } from '../transitions/roles';
 export const sharedStorageRules: readonly Rule[] = [
   rule<string>({
     id: 'shared-data-taken',
-    section: 'switchover',
     about:
       'Records that the new primary has copied the data into its own directory on shared storage. The new primary can then accept writes.',
     when: (view) => (hasCopiedSharedData(view) ? view.state.primary : null),

@@ -103,7 +103,6 @@ function describeMissingDisk(server: ServerView, { spec }: ClusterView): string 
 export const storageRules: readonly Rule[] = [
   rule<StorageChange>({
     id: 'storage-record',
-    section: 'storage',
     about: "Records the declared locations of a new server's volumes.",
     when: (view) => listChanges(view).find(({ server }) => isNewServer(server, view)) ?? null,
     because: ({ server }) => `the storage for the new server ${server.name} is not recorded yet`,
@@ -118,7 +117,6 @@ export const storageRules: readonly Rule[] = [
   }),
   rule<StorageMove>({
     id: 'storage-move-cancel',
-    section: 'storage',
     about:
       'Cancels the relocation of a server to new storage if the server has been promoted or removed.',
     when: (view) => (findMovingServer(view) === null ? (view.state.storageMove ?? null) : null),
@@ -131,7 +129,6 @@ export const storageRules: readonly Rule[] = [
   }),
   rule<StorageMove>({
     id: 'storage-move-commit',
-    section: 'storage',
     about: 'Starts cloning a standby once its new data location is mounted and empty.',
     when: (view) => {
       const server = findMovingServer(view);
@@ -147,7 +144,6 @@ export const storageRules: readonly Rule[] = [
   }),
   rule<ServerView>({
     id: 'storage-move-waiting',
-    section: 'storage',
     about: 'A standby is moving to new storage, but cannot be cloned yet.',
     when: findMovingServer,
     because: (server, view) =>
@@ -156,7 +152,6 @@ export const storageRules: readonly Rule[] = [
   }),
   rule<readonly StorageChange[]>({
     id: 'storage-differs',
-    section: 'storage',
     about:
       "The declared location of an existing server's volume has changed. The server continues to use the old volume until the server is recloned.",
     when: (view) => {
@@ -169,7 +164,6 @@ export const storageRules: readonly Rule[] = [
   }),
   rule<DesiredService>({
     id: 'archive-disk-check',
-    section: 'storage',
     about: "Starts a service that detects when a server's archive or off-site volume is back.",
     when: (view) =>
       listDiskChecks(view).find(
@@ -180,7 +174,6 @@ export const storageRules: readonly Rule[] = [
   }),
   rule<readonly ServerView[]>({
     id: 'archive-disk-missing',
-    section: 'storage',
     about: 'A server runs without its archive, because the disk was not mounted when it started.',
     when: ({ servers }) => {
       const found = servers.filter((each) => hasPlaceholder(each, 'archive'));

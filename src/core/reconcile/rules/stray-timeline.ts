@@ -35,7 +35,6 @@ function describeManualSwitchover(view: ClusterView): string {
 export const strayTimelineRules: readonly Rule[] = [
   rule<string>({
     id: 'timeline-overtake',
-    section: 'archive',
     about:
       "Switches over and back if the archive has a higher timeline than the primary's, which restores would follow.",
     when: (view) => {
@@ -61,7 +60,6 @@ export const strayTimelineRules: readonly Rule[] = [
   }),
   rule<string>({
     id: 'timeline-stray',
-    section: 'archive',
     about:
       "The archive has a higher timeline than the primary's, and a switchover is not possible yet.",
     when: describeStrayTimeline,

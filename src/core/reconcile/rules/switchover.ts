@@ -118,7 +118,6 @@ function hasServerOrConnectionFailed(found: ActiveRoleChange): boolean {
 export const switchoverRules: readonly Rule[] = [
   rule<ActiveRoleChange & { end: WalPosition }>({
     id: 'switchover-promote',
-    section: 'switchover',
     about:
       "Promotes the target and starts a new term once the old primary has shut down cleanly and the target has replayed all of the old primary's WAL.",
     when: (view) => {
@@ -140,7 +139,6 @@ export const switchoverRules: readonly Rule[] = [
   }),
   rule<ActiveRoleChange & { why: string }>({
     id: 'switchover-undo',
-    section: 'switchover',
     about:
       'Aborts the switchover and restarts the old primary if its shutdown was not clean, or if the target did not catch up in time or has become a delayed standby.',
     when: (view) => {
@@ -163,7 +161,6 @@ export const switchoverRules: readonly Rule[] = [
   }),
   rule<ActiveRoleChange>({
     id: 'switchover-await-stop',
-    section: 'switchover',
     about: 'The old primary is stopping, or the target is replaying the remaining WAL.',
     when: (view) => findRoleChangeInPhase(view, 'stopping'),
     because: (found) =>
@@ -175,7 +172,6 @@ export const switchoverRules: readonly Rule[] = [
   }),
   rule<ActiveRoleChange & { why: string }>({
     id: 'switchover-give-up',
-    section: 'switchover',
     about:
       'Aborts the switchover if the primary crashes, if the target becomes ineligible or keeps lagging, if the CHECKPOINT stops making progress, or if a routine switchover would lose unlogged rows or a logical slot. The primary has not been told to stop at this point.',
     when: (view) => {
@@ -196,7 +192,6 @@ export const switchoverRules: readonly Rule[] = [
   }),
   rule<ActiveRoleChange>({
     id: 'switchover-stop',
-    section: 'switchover',
     about:
       'Stops the old primary once the CHECKPOINT has completed and the target has nearly caught up.',
     when: (view) => {
@@ -214,7 +209,6 @@ export const switchoverRules: readonly Rule[] = [
   }),
   rule<ActiveRoleChange>({
     id: 'switchover-await-checkpoint',
-    section: 'switchover',
     about:
       'The old primary is running a CHECKPOINT to speed up its shutdown. It continues to accept writes in the meantime.',
     when: (view) => findRoleChangeInPhase(view, 'checkpointing'),
@@ -233,7 +227,6 @@ export const switchoverRules: readonly Rule[] = [
   }),
   rule<number>({
     id: 'switchover-writes-resumed',
-    section: 'switchover',
     about:
       'Records the write downtime of an aborted switchover once the primary acknowledges commits again.',
     when: measureAbortedSwitchoverDowntime,

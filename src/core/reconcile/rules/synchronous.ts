@@ -93,7 +93,7 @@ const declaredOf = ({ situation, spec }: ClusterView): SyncReplicationSpec | nul
   situation.record.spec.replication.synchronous ?? spec.replication.synchronous;
 
 /** Whether too few of the synchronous standbys are streaming promptly for commits to complete. */
-export function isWaitingInVain(view: ClusterView): boolean {
+function isWaitingInVain(view: ClusterView): boolean {
   const { names = [], number = 0 } = view.state.sync.wanted ?? {};
   const members = view.servers.filter(({ name }) => names.includes(name));
   return (
@@ -179,7 +179,8 @@ function describeOverride(view: ClusterView): string | null {
 export const syncOverrideRules: readonly Rule[] = [
   rule<string>({
     id: 'sync-overridden',
-    section: 'synchronous',
+    // A pause does not stop commits, and the primary must still be able to report the override.
+    actsWhilePaused: true,
     about:
       'Withdraws the durability guarantee if `synchronous_standby_names` was changed on the primary outside pgswarm.',
     when: describeOverride,
@@ -200,7 +201,6 @@ export const syncOverrideRules: readonly Rule[] = [
 export const synchronousReplicationRules: readonly Rule[] = [
   rule<string>({
     id: 'sync-default-adopt',
-    section: 'synchronous',
     about:
       'Makes synchronous replication the default of a cluster from before 0.6.0, during its update window or once its file names the setting.',
     when: findAdoptionCause,
@@ -213,7 +213,8 @@ export const synchronousReplicationRules: readonly Rule[] = [
   }),
   rule<SyncReplicationState>({
     id: 'sync-change',
-    section: 'synchronous',
+    // Even during a pause, commits must not wait for a standby that they can do without.
+    actsWhilePaused: isWaitingInVain,
     about:
       'Starts changing the set of synchronous standbys. The operator first records a durability guarantee that remains valid throughout the change.',
     when: (view) => nextOf(view, 'change'),
@@ -230,7 +231,6 @@ export const synchronousReplicationRules: readonly Rule[] = [
   }),
   rule<SyncReplicationState>({
     id: 'sync-barrier',
-    section: 'synchronous',
     about:
       "Records the primary's WAL position once the new `synchronous_standby_names` is in effect. The new synchronous standbys must reach this position before failover can rely on them.",
     when: (view) => nextOf(view, 'barrier'),
@@ -247,7 +247,6 @@ export const synchronousReplicationRules: readonly Rule[] = [
   }),
   rule<SyncReplicationState>({
     id: 'sync-guarantee',
-    section: 'synchronous',
     about:
       'Records that the new synchronous standbys have every acknowledged commit, so that failover can rely on them.',
     when: (view) => nextOf(view, 'guarantee'),
@@ -261,7 +260,6 @@ export const synchronousReplicationRules: readonly Rule[] = [
   }),
   rule<readonly string[]>({
     id: 'sync-standby-missing',
-    section: 'synchronous',
     about:
       'Too few synchronous standbys are streaming. Commits are blocked until a standby reconnects.',
     when: (view) => {
@@ -279,7 +277,6 @@ export const synchronousReplicationRules: readonly Rule[] = [
   }),
   rule<string>({
     id: 'sync-changing',
-    section: 'synchronous',
     about:
       'The synchronous standbys are being changed. PostgreSQL is reloading its configuration, or standbys are catching up.',
     when: (view) => {
@@ -301,7 +298,6 @@ export const synchronousReplicationRules: readonly Rule[] = [
   }),
   rule<SyncReplicationSpec>({
     id: 'sync-raise-waits',
-    section: 'synchronous',
     about:
       'The spec declares a higher durability, which takes effect once enough standbys have caught up.',
     when: (view) => {
@@ -315,7 +311,6 @@ export const synchronousReplicationRules: readonly Rule[] = [
   }),
   rule<number>({
     id: 'sync-reduced',
-    section: 'synchronous',
     about:
       'Too few standbys are streaming and durability is `preferred`, so commits wait only for the available standbys, if any.',
     when: (view) => {

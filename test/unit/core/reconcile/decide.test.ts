@@ -32,7 +32,6 @@ import {
   type Report,
 } from '../../../../src/core/model/protocol';
 import { decide, RULES } from '../../../../src/core/reconcile/decide';
-import { type RuleSection } from '../../../../src/core/reconcile/rules/rule';
 import { type DataLoss } from '../../../../src/core/model/state';
 import { volumeIdForTerm } from '../../../../src/core/swarm/storage/shared-storage';
 import { unregisterVolume } from '../../../../src/core/reconcile/transitions/roles';
@@ -1818,21 +1817,16 @@ const CASES: readonly Case[] = [
   { name: 'a healthy pair', situation: pair, rule: 'steady' },
 ];
 
-/** Rule sections that are tested in separate files. */
-const ELSEWHERE: readonly RuleSection[] = [
-  'upgrade',
-  'images',
-  'import',
-  'rollback',
-  'failover',
-  'contract',
-  'synchronous',
-  'maintenance',
-  'configuration',
-  'endpoints',
-  'keys',
-  'storage',
-  'members',
+/** The beginnings of the IDs of the rules that are tested in separate files. */
+const ELSEWHERE = [
+  ...['major-', 'indexes-uninspected', 'record-version', 'record-earlier-upgrades'],
+  ...['image-check-', 'settings-', 'image-unsuitable', 'image-changes-collations'],
+  ...['cutover-', 'import-', 'rollback-', 'sync-', 'endpoint-', 'keys-', 'secrets-remove'],
+  ...['failover-', 'promotion-expired', 'primary-position-store', 'subscriber-standbys-store'],
+  ...['override-over', 'primary-diverged', 'promotion-terms-over', 'contract-'],
+  ...['record-timeline', 'record-loss', 'record-no-loss', 'note-interruption'],
+  ...['checkpoint-stalled', 'primary-fenced', 'fenced-server', 'restart-', 'reclone-', 'update-'],
+  ...['certificate-', 'storage-', 'archive-disk-', 'member', 'node-differs', 'volume-full'],
 ];
 
 function withNodeDown(situation: ClusterSnapshot, name: string): ClusterSnapshot {
@@ -1863,9 +1857,7 @@ describe('decide', () => {
   it('has a case for every rule, and unique rule IDs', () => {
     const ids = RULES.map(({ id }) => id);
     expect(new Set(ids).size).to.equal(ids.length);
-    const own = RULES.filter(({ section }) => !ELSEWHERE.includes(section))
-      .map(({ id }) => id)
-      .filter((id) => id !== 'volume-full');
+    const own = ids.filter((id) => !ELSEWHERE.some((start) => id.startsWith(start)));
     const missing = own.filter((id) => !CASES.some(({ rule }) => rule === id));
     expect(missing).to.deep.equal([]);
   });

@@ -3,7 +3,8 @@
  * servers.
  */
 import { expect } from 'chai';
-import { decide, RULES } from '../../../../src/core/reconcile/decide';
+import { decide } from '../../../../src/core/reconcile/decide';
+import { endpointRules } from '../../../../src/core/reconcile/rules/endpoints';
 import { type ClusterSnapshot } from '../../../../src/core/model/situation';
 import { buildClusterView } from '../../../../src/core/reconcile/build-view';
 import {
@@ -150,7 +151,7 @@ describe('endpoints', () => {
   }
 
   it('have a case for every rule', () => {
-    const ids = RULES.filter(({ section }) => section === 'endpoints').map(({ id }) => id);
+    const ids = endpointRules.map(({ id }) => id);
     expect(ids.filter((id) => !CASES.some(({ rule }) => rule === id))).to.deep.equal([]);
   });
 
