@@ -2,17 +2,12 @@
 import { type Command } from 'commander';
 import { createOutputFormatOption } from './arguments';
 import { type ListOffSiteBackupsOptions } from './commands/store-backups';
-import { type ExitCode } from './exit';
 import { lazyCommands } from './lazy';
-import { type CliPorts } from './ports';
-import { createCommandWithHelp } from './text/describe';
+import { createClusterCommand } from './text/describe';
+import { type ActionFactory, type Implementation } from './action';
 
-export function createBackupsCommand(
-  ports: CliPorts,
-  setExitCode: (code: ExitCode) => void,
-): Command {
-  return createCommandWithHelp('backups')
-    .argument('<CLUSTER>', 'name of the cluster')
+export function createBackupsCommand(run: ActionFactory): Command {
+  return createClusterCommand('backups')
     .addOption(createOutputFormatOption('json', 'yaml'))
     .option(
       '--key-file <FILE>',
@@ -30,9 +25,10 @@ export function createBackupsCommand(
     )
     .option('--download <DUMP>', 'download and decrypt the specified dump (requires --key-file)')
     .option('--to <PATH>', 'directory to create for the downloaded dump (requires --download)')
-    .action(async (cluster: string, options: ListOffSiteBackupsOptions) => {
-      const isStore = Object.keys(options).some((name) => name !== 'output');
-      const list = isStore ? lazyCommands.storeBackups().run : lazyCommands.backup().runBackups;
-      setExitCode(await list(ports, cluster, options));
-    });
+    .action(run(() => listBackups));
 }
+
+const listBackups: Implementation = (ports, cluster: string, options: ListOffSiteBackupsOptions) =>
+  Object.keys(options).some((name) => name !== 'output')
+    ? lazyCommands.storeBackups().run(ports, cluster, options)
+    : lazyCommands.backup().runBackups(ports, cluster, options);

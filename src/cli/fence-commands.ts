@@ -2,10 +2,9 @@
 import { type Command } from 'commander';
 import { parseSecondsOption } from './arguments';
 import { type FenceAllOptions } from './commands/fence-all';
-import { type ExitCode } from './exit';
 import { lazyCommands } from './lazy';
-import { type CliPorts } from './ports';
-import { createCommandWithHelp } from './text/describe';
+import { createClusterCommand } from './text/describe';
+import { type ActionFactory, type Implementation } from './action';
 
 function requireServerOrAll(command: Command): void {
   const [hasServer, isAll] = [command.args.length > 1, command.getOptionValue('all') === true];
@@ -13,35 +12,30 @@ function requireServerOrAll(command: Command): void {
   if (!hasServer && !isAll) command.error("error: missing required argument 'SERVER'");
 }
 
-export const createFenceCommands = (
-  ports: CliPorts,
-  setExitCode: (code: ExitCode) => void,
-): Command[] => [
-  createCommandWithHelp('fence')
-    .argument('<CLUSTER>', 'name of the cluster')
+export const createFenceCommands = (run: ActionFactory): Command[] => [
+  createClusterCommand('fence')
     .argument('[SERVER]', 'server to fence')
     .option('--all', 'stop the whole cluster, beginning with the primary')
     .option('--yes', 'do not ask for confirmation')
     .option('--wait <SECONDS>', 'with --all: how long to wait', parseSecondsOption, 3600)
     .hook('preAction', requireServerOrAll)
-    .action(async (cluster: string, server: string | undefined, options: FenceAllOptions) => {
-      setExitCode(
-        await (server === undefined
-          ? lazyCommands.fenceAll().stopCluster(ports, cluster, options)
-          : lazyCommands.fence().runFence(ports, cluster, server, options)),
-      );
-    }),
-  createCommandWithHelp('unfence')
-    .argument('<CLUSTER>', 'name of the cluster')
+    .action(run(() => fence)),
+  createClusterCommand('unfence')
     .argument('[SERVER]', 'server to unfence')
     .option('--all', 'start the whole cluster, beginning with the primary')
     .option('--wait <SECONDS>', 'with --all: how long to wait', parseSecondsOption, 3600)
     .hook('preAction', requireServerOrAll)
-    .action(async (cluster: string, server: string | undefined, options: FenceAllOptions) => {
-      setExitCode(
-        await (server === undefined
-          ? lazyCommands.fenceAll().startCluster(ports, cluster, options)
-          : lazyCommands.fence().runUnfence(ports, cluster, server)),
-      );
-    }),
+    .action(run(() => unfence)),
 ];
+
+type Arguments = [cluster: string, server: string | undefined, options: FenceAllOptions];
+
+const fence: Implementation = (ports, ...[cluster, server, options]: Arguments) =>
+  server === undefined
+    ? lazyCommands.fenceAll().stopCluster(ports, cluster, options)
+    : lazyCommands.fence().runFence(ports, cluster, server, options);
+
+const unfence: Implementation = (ports, ...[cluster, server, options]: Arguments) =>
+  server === undefined
+    ? lazyCommands.fenceAll().startCluster(ports, cluster, options)
+    : lazyCommands.fence().runUnfence(ports, cluster, server);

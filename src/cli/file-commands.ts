@@ -10,22 +10,13 @@ import { createCommandWithHelp } from './text/describe';
 import { type ExitCode } from './exit';
 import { lazyCommands } from './lazy';
 import { type CliPorts } from './ports';
-import { type ApplyOptions } from './commands/apply';
-import { type DoctorOptions } from './commands/doctor';
-import { type InitOptions } from './commands/init';
-import { type PlanOptions } from './commands/plan';
-import { type ValidateOptions } from './commands/validate';
+import { type ActionFactory, type Implementation } from './action';
 
-export function createClusterFileCommands(
-  ports: CliPorts,
-  setExitCode: (code: ExitCode) => void,
-): Command[] {
+export function createClusterFileCommands(run: ActionFactory): Command[] {
   return [
     createCommandWithHelp('doctor')
       .addOption(createOutputFormatOption('json', 'yaml'))
-      .action(async (options: DoctorOptions) => {
-        setExitCode(await lazyCommands.doctor().run(ports, options));
-      }),
+      .action(run(() => lazyCommands.doctor().run)),
     createCommandWithHelp('init')
       .argument('<NAME>', 'name of the new cluster')
       .option(
@@ -38,21 +29,13 @@ export function createClusterFileCommands(
       )
       .addOption(new Option('--private', 'publish no port (the default)').conflicts('publish'))
       .option('--require-tls', 'reject unencrypted connections, even if no port is published')
-      .action(async (name: string, options: InitOptions) => {
-        setExitCode(await lazyCommands.init().run(ports, name, options));
-      }),
+      .action(run(() => lazyCommands.init().run)),
     createFileCommand('validate')
       .addOption(createOutputFormatOption('json', 'yaml'))
-      .action(async (files: string[], options: ValidateOptions, command: Command) => {
-        const all = { ...options, file: requireFiles(files, options, command) };
-        setExitCode(await lazyCommands.validate().run(ports, all));
-      }),
+      .action(run(() => withFiles(lazyCommands.validate().run))),
     createFileCommand('plan')
       .addOption(createOutputFormatOption('json', 'yaml'))
-      .action(async (files: string[], options: PlanOptions, command: Command) => {
-        const all = { ...options, file: requireFiles(files, options, command) };
-        setExitCode(await lazyCommands.plan().run(ports, all));
-      }),
+      .action(run(() => withFiles(lazyCommands.plan().run))),
     createFileCommand('apply')
       .option(
         '--wait [SECONDS]',
@@ -67,10 +50,7 @@ export function createClusterFileCommands(
       )
       .option('--yes', 'do not ask for confirmation')
       .option('-w, --watch', 'reapply the file whenever it changes, until interrupted')
-      .action(async (files: string[], options: ApplyOptions, command: Command) => {
-        const all = { ...options, file: requireFiles(files, options, command) };
-        setExitCode(await lazyCommands.apply().run(ports, all));
-      }),
+      .action(run(() => withFiles(lazyCommands.apply().run))),
   ];
 }
 
@@ -87,14 +67,14 @@ const createFileCommand = (name: 'validate' | 'plan' | 'apply'): Command =>
  * Combines the paths given with `--file` and as positional arguments. At least one path is
  * required.
  */
-function requireFiles(
-  files: readonly string[],
-  { file = [] }: { readonly file?: readonly string[] },
-  command: Command,
-): readonly string[] {
-  const all = [...file, ...files];
-  if (all.length > 0) return all;
-  return command.error(
-    `error: no cluster file specified. Example: pgswarm ${command.name()} -f orders.yaml`,
-  );
-}
+const withFiles =
+  <Options extends { readonly file?: readonly string[] }>(
+    implementation: (ports: CliPorts, options: Options) => Promise<ExitCode>,
+  ): Implementation =>
+  (ports, files: readonly string[], options: Options, command: Command) => {
+    const file = [...(options.file ?? []), ...files];
+    if (file.length > 0) return implementation(ports, { ...options, file });
+    return command.error(
+      `error: no cluster file specified. Example: pgswarm ${command.name()} -f orders.yaml`,
+    );
+  };

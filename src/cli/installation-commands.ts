@@ -6,21 +6,17 @@ import {
   parsePortOption,
   parseOptionalPort,
   parseSecondsOption,
+  collectOptionValues,
 } from './arguments';
-import { createCommandWithHelp } from './text/describe';
-import { type ExitCode } from './exit';
+import { createCommandWithHelp, createClusterCommand } from './text/describe';
 import { lazyCommands } from './lazy';
-import { type CliPorts } from './ports';
 import { type ImageOptions } from './commands/image';
-import { type RootKeyOptions } from './commands/root-key';
 import { type UpgradeOptions } from './commands/install';
 import { type RecoveryFileOptions } from './commands/recovery-file';
 import { type RecoveryInstallOptions } from './recovery-file/install';
-import { type MajorUpgradeOptions } from './commands/major-upgrade';
+import { type ActionFactory, type Implementation } from './action';
 
-type ExitCodeHandler = (code: ExitCode) => void;
-
-const createImageCommand = (ports: CliPorts, setExitCode: ExitCodeHandler): Command =>
+const createImageCommand = (run: ActionFactory): Command =>
   createCommandWithHelp('image')
     .addArgument(new Argument('<ACTION>', 'build, push or load').choices(['build', 'push', 'load']))
     .argument(
@@ -51,23 +47,12 @@ const createImageCommand = (ports: CliPorts, setExitCode: ExitCodeHandler): Comm
       'load: comma-separated target nodes, such as n2, ada@n2 or tcp://n2:2376',
       collectNameList,
     )
-    .action(
-      async (
-        action: 'build' | 'push' | 'load',
-        name: string | undefined,
-        options: ImageOptions,
-      ) => {
-        setExitCode(await lazyCommands.image().IMAGE_SUBCOMMANDS[action](ports, name, options));
-      },
-    );
+    .action(run(() => runImageAction));
 
-export const createInstallationCommands = (
-  ports: CliPorts,
-  setExitCode: ExitCodeHandler,
-): readonly Command[] => [
-  createImageCommand(ports, setExitCode),
-  createInstallCommand(ports, setExitCode),
-  createRecoveryFileCommand(ports, setExitCode),
+export const createInstallationCommands = (run: ActionFactory): readonly Command[] => [
+  createImageCommand(run),
+  createInstallCommand(run),
+  createRecoveryFileCommand(run),
   createCommandWithHelp('root-key')
     .addOption(
       new Option('--rotate', 'create a new root key; the previous key remains valid').conflicts(
@@ -76,9 +61,7 @@ export const createInstallationCommands = (
     )
     .option('--finish', 'revoke the previous root key')
     .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 1800)
-    .action(async (options: RootKeyOptions) => {
-      setExitCode(await lazyCommands.rootKey().run(ports, options));
-    }),
+    .action(run(() => lazyCommands.rootKey().run)),
   addBuildOptions(createCommandWithHelp('upgrade'))
     .argument('[CLUSTER]', 'cluster whose servers to upgrade; omit to upgrade the operators')
     .option('--image <NAME>', 'image to upgrade to')
@@ -88,19 +71,12 @@ export const createInstallationCommands = (
     )
     .option('--yes', 'do not ask for confirmation')
     .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 600)
-    .action(async (cluster: string | undefined, options: UpgradeOptions) => {
-      const done =
-        cluster === undefined
-          ? lazyCommands.install().runUpgrade(ports, options)
-          : lazyCommands.upgradeServers().run(ports, cluster, options);
-      setExitCode(await done);
-    }),
-  createMajorUpgradeCommand(ports, setExitCode),
+    .action(run(() => upgrade)),
+  createMajorUpgradeCommand(run),
 ];
 
-const createMajorUpgradeCommand = (ports: CliPorts, setExitCode: ExitCodeHandler): Command =>
-  createCommandWithHelp('major-upgrade')
-    .argument('<CLUSTER>', 'name of the cluster')
+const createMajorUpgradeCommand = (run: ActionFactory): Command =>
+  createClusterCommand('major-upgrade')
     .addOption(new Option('--rehearse', 'only repeat the rehearsal').conflicts(['accept', 'undo']))
     .addOption(new Option('--accept', "delete the old version's data").conflicts('undo'))
     .option('--undo', 'return to the old version, and discard all writes since the upgrade')
@@ -113,11 +89,9 @@ const createMajorUpgradeCommand = (ports: CliPorts, setExitCode: ExitCodeHandler
     .option('--primary-is-dead', 'with --undo: confirm that an unreachable primary is down')
     .option('--yes', 'do not ask for confirmation')
     .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 86_400)
-    .action(async (cluster: string, options: MajorUpgradeOptions) => {
-      setExitCode(await lazyCommands.majorUpgrade().run(ports, cluster, options));
-    });
+    .action(run(() => lazyCommands.majorUpgrade().run));
 
-const createInstallCommand = (ports: CliPorts, setExitCode: ExitCodeHandler): Command =>
+const createInstallCommand = (run: ActionFactory): Command =>
   addKeyAccessOptions(
     addInstallOptions(addBuildOptions(createCommandWithHelp('install'))).option(
       '--recovery-file <FILE>',
@@ -125,15 +99,9 @@ const createInstallCommand = (ports: CliPorts, setExitCode: ExitCodeHandler): Co
     ),
   )
     .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 300)
-    .action(async (options: RecoveryInstallOptions) => {
-      const isRecovery = (options.recoveryFile ?? options.passphraseFile) !== undefined;
-      const done = isRecovery
-        ? lazyCommands.recoveryInstall().run(ports, options)
-        : lazyCommands.install().runInstall(ports, options);
-      setExitCode(await done);
-    });
+    .action(run(() => install));
 
-const createRecoveryFileCommand = (ports: CliPorts, setExitCode: ExitCodeHandler): Command =>
+const createRecoveryFileCommand = (run: ActionFactory): Command =>
   addKeyAccessOptions(createCommandWithHelp('recovery-file'))
     .addArgument(
       new Argument('<ACTION>', 'export, show or extract').choices(['export', 'show', 'extract']),
@@ -142,7 +110,7 @@ const createRecoveryFileCommand = (ports: CliPorts, setExitCode: ExitCodeHandler
     .option(
       '--include-secret <NAME=FILE>',
       'export: include your copy of a Docker secret; can be repeated',
-      (value: string, earlier: readonly string[] | undefined) => [...(earlier ?? []), value],
+      collectOptionValues,
     )
     .option('--to <DIR>', 'extract: directory for the cluster files; default: the current one')
     .option('--from-off-site', 'extract: write cluster files that restore the off-site copies')
@@ -150,13 +118,31 @@ const createRecoveryFileCommand = (ports: CliPorts, setExitCode: ExitCodeHandler
       '--site-is-lost',
       'extract: like --from-off-site, but also resume uploads, subscriptions and jobs',
     )
-    .action(
-      async (action: 'export' | 'show' | 'extract', file: string, options: RecoveryFileOptions) => {
-        setExitCode(
-          await lazyCommands.recoveryFile().RECOVERY_FILE_SUBCOMMANDS[action](ports, file, options),
-        );
-      },
-    );
+    .action(run(() => runRecoveryFileAction));
+
+const runImageAction: Implementation = (
+  ports,
+  action: 'build' | 'push' | 'load',
+  name: string | undefined,
+  options: ImageOptions,
+) => lazyCommands.image().IMAGE_SUBCOMMANDS[action](ports, name, options);
+
+const upgrade: Implementation = (ports, cluster: string | undefined, options: UpgradeOptions) =>
+  cluster === undefined
+    ? lazyCommands.install().runUpgrade(ports, options)
+    : lazyCommands.upgradeServers().run(ports, cluster, options);
+
+const install: Implementation = (ports, options: RecoveryInstallOptions) =>
+  (options.recoveryFile ?? options.passphraseFile) === undefined
+    ? lazyCommands.install().runInstall(ports, options)
+    : lazyCommands.recoveryInstall().run(ports, options);
+
+const runRecoveryFileAction: Implementation = (
+  ports,
+  action: 'export' | 'show' | 'extract',
+  file: string,
+  options: RecoveryFileOptions,
+) => lazyCommands.recoveryFile().RECOVERY_FILE_SUBCOMMANDS[action](ports, file, options);
 
 const addBuildOptions = (command: Command): Command =>
   command
@@ -178,8 +164,8 @@ const addKeyAccessOptions = (command: Command): Command =>
  * Adds the installation options to a command. If the user omits an option, the existing
  * installation keeps its current setting.
  */
-const addInstallOptions = (install: Command): Command =>
-  install
+const addInstallOptions = (command: Command): Command =>
+  command
     .option(
       '--image <NAME>',
       'operator image; defaults to the image created by pgswarm image build',

@@ -10,7 +10,7 @@ import {
   parseSinceOption,
 } from './arguments';
 import { createBackupsCommand } from './backups-command';
-import { createCommandWithHelp } from './text/describe';
+import { createCommandWithHelp, createClusterCommand } from './text/describe';
 import { version } from '../adapters/version';
 import { type ExitCode } from './exit';
 import { createClusterFileCommands } from './file-commands';
@@ -18,21 +18,7 @@ import { createInstallationCommands } from './installation-commands';
 import { lazyCommands } from './lazy';
 import { type CliPorts } from './ports';
 import { type Shell } from './completion';
-import { type ConnectOptions } from './commands/connect';
-import { type DeleteOptions } from './commands/delete';
-import { type PageOptions } from './commands/page';
-import { type EventsOptions } from './commands/events';
 import { createFenceCommands } from './fence-commands';
-import { type LogsOptions } from './commands/logs';
-import { type PasswordOptions } from './commands/password';
-import { type PromoteOptions } from './commands/promote';
-import { type PsqlOptions } from './commands/psql';
-import { type RecloneOptions } from './commands/reclone';
-import { type ReportOptions } from './commands/report';
-import { type RestartOptions } from './commands/restart';
-import { type SimulateOptions } from './commands/simulate';
-import { type StatusOptions } from './commands/status';
-import { type WhyCommandOptions } from './commands/why';
 import {
   createArchiveCommands,
   createDumpCommand,
@@ -40,13 +26,15 @@ import {
 } from './recovery-commands';
 import { addVerboseOption, hasVerboseOption } from './verbose';
 import { createResolveCommand } from './resolve-command';
-import { type TopOptions } from './commands/top';
-
-type ExitCodeHandler = (code: ExitCode) => void;
+import { type ActionFactory } from './action';
 
 /** Builds the command-line parser. The callback receives the exit code of the command that ran. */
-export function buildProgram(basePorts: CliPorts, setExitCode: ExitCodeHandler): Command {
+export function buildProgram(basePorts: CliPorts, setExitCode: (code: ExitCode) => void): Command {
   const ports: CliPorts = { ...basePorts, isVerbose: () => hasVerboseOption(program) };
+  const run: ActionFactory =
+    (load) =>
+    async (...parsed: unknown[]) =>
+      setExitCode(await load()(ports, ...(parsed as never[])));
   const program = new Command('pgswarm')
     .description(
       'PostgreSQL high availability on Docker Swarm. Declare the servers and the primary of each cluster in a YAML file.',
@@ -62,15 +50,15 @@ export function buildProgram(basePorts: CliPorts, setExitCode: ExitCodeHandler):
     })
     .helpCommand('help [COMMAND]', 'show help for a command');
   const commands = [
-    ...createClusterFileCommands(ports, setExitCode),
-    ...inspectionCommands(ports, setExitCode),
-    ...reportingCommands(ports, setExitCode),
-    ...actionCommands(ports, setExitCode),
-    ...createArchiveCommands(ports, setExitCode),
-    ...createRestoreCommands(ports, setExitCode),
-    createDumpCommand(ports, setExitCode),
-    ...maintenanceCommands(ports, setExitCode),
-    ...createInstallationCommands(ports, setExitCode),
+    ...createClusterFileCommands(run),
+    ...inspectionCommands(run),
+    ...reportingCommands(run),
+    ...actionCommands(run),
+    ...createArchiveCommands(run),
+    ...createRestoreCommands(run),
+    createDumpCommand(run),
+    ...maintenanceCommands(run),
+    ...createInstallationCommands(run),
     createCommandWithHelp('completion')
       .addArgument(
         new Argument('<SHELL>', 'shell to generate the script for').choices([
@@ -86,7 +74,11 @@ export function buildProgram(basePorts: CliPorts, setExitCode: ExitCodeHandler):
   ];
   commands.forEach(addVerboseOption);
   for (const command of commands) program.addCommand(command.copyInheritedSettings(program));
-  program.addCommand(hiddenCompletionCommand(ports, setExitCode), { hidden: true });
+  // The words after `--` are the command line typed so far.
+  const complete = new Command('__complete')
+    .argument('[WORDS...]')
+    .action(run(() => (_, words: string[]) => lazyCommands.complete().run(ports, program, words)));
+  program.addCommand(complete, { hidden: true });
   program.addHelpText('after', `\n${ENVIRONMENT}`);
   return program;
 }
@@ -97,54 +89,33 @@ const ENVIRONMENT = `Environment:
 
 Exit codes: 0 success, 1 failure (see standard error), 2 invalid usage.`;
 
-/** The hidden completion command. The words after `--` are the command line typed so far. */
-const hiddenCompletionCommand = (ports: CliPorts, setExitCode: ExitCodeHandler): Command =>
-  new Command('__complete')
-    .argument('[WORDS...]')
-    .action(async (words: string[], _, command: Command) => {
-      if (command.parent === null) return;
-      setExitCode(await lazyCommands.complete().run(ports, command.parent, words));
-    });
-
 // ── inspection ───────────────────────────────────────────────────────────────────────────────
 
-function inspectionCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Command[] {
+function inspectionCommands(run: ActionFactory): Command[] {
   return [
     createCommandWithHelp('status')
       .argument('[CLUSTER]', 'name of the cluster')
       .addOption(createOutputFormatOption('json', 'yaml'))
       .option('-w, --watch', 'refresh the status until interrupted')
       .option('--replication', 'show the WAL positions and replication lag of each standby')
-      .action(async (cluster: string | undefined, options: StatusOptions) => {
-        setExitCode(await lazyCommands.status().run(ports, cluster, options));
-      }),
-    createCommandWithHelp('top')
-      .argument('<CLUSTER>', 'name of the cluster')
+      .action(run(() => lazyCommands.status().run)),
+    createClusterCommand('top')
       .argument('[SERVER]', 'name of the server; default: the primary')
       .addOption(createOutputFormatOption('json', 'yaml'))
       .option('-w, --watch', 'refresh the list until interrupted')
-      .action(async (cluster: string, server: string | undefined, options: TopOptions) => {
-        setExitCode(await lazyCommands.top().run(ports, cluster, server, options));
-      }),
-    createCommandWithHelp('why')
-      .argument('<CLUSTER>', 'name of the cluster')
+      .action(run(() => lazyCommands.top().run)),
+    createClusterCommand('why')
       .addOption(createOutputFormatOption('json', 'yaml'))
-      .action(async (cluster: string, options: WhyCommandOptions) => {
-        setExitCode(await lazyCommands.why().run(ports, cluster, options));
-      }),
-    createCommandWithHelp('simulate')
-      .argument('<CLUSTER>', 'name of the cluster')
+      .action(run(() => lazyCommands.why().run)),
+    createClusterCommand('simulate')
       .requiredOption(
         '--lose <NAMES>',
         'comma-separated nodes or servers to treat as failed; can be repeated',
         collectNameList,
       )
       .addOption(createOutputFormatOption('json', 'yaml'))
-      .action(async (cluster: string, options: SimulateOptions) => {
-        setExitCode(await lazyCommands.simulate().run(ports, cluster, options));
-      }),
-    createCommandWithHelp('connect')
-      .argument('<CLUSTER>', 'name of the cluster')
+      .action(run(() => lazyCommands.simulate().run)),
+    createClusterCommand('connect')
       .addOption(createSessionModeOption())
       .option('--with-password', "include the role's password")
       .option(
@@ -164,16 +135,13 @@ function inspectionCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Comm
         'make the client verify the server with the CA certificate at this path',
       )
       .option('--direct', 'connect directly to the servers, bypassing the endpoint')
-      .action(async (cluster: string, options: ConnectOptions) => {
-        setExitCode(await lazyCommands.connect().run(ports, cluster, options));
-      }),
+      .action(run(() => lazyCommands.connect().run)),
   ];
 }
 
-function reportingCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Command[] {
+function reportingCommands(run: ActionFactory): Command[] {
   return [
-    createCommandWithHelp('events')
-      .argument('<CLUSTER>', 'name of the cluster')
+    createClusterCommand('events')
       .option(
         '-n, --number <N>',
         'number of events to show; default 20, or all with --since',
@@ -187,28 +155,20 @@ function reportingCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Comma
       .option('-l, --long', 'show details, durations, and who applied the file')
       .option('-w, --watch', 'print new events until interrupted')
       .addOption(createOutputFormatOption('json', 'yaml'))
-      .action(async (cluster: string, options: EventsOptions) => {
-        setExitCode(await lazyCommands.events().run(ports, cluster, options));
-      }),
+      .action(run(() => lazyCommands.events().run)),
     createCommandWithHelp('page')
       .option('--tunnel', "open a tunnel even if the page's port is published")
-      .action(async (options: PageOptions) => {
-        setExitCode(await lazyCommands.page().run(ports, options));
-      }),
-    createCommandWithHelp('test-notification').action(async () => {
-      setExitCode(await lazyCommands.testNotification().run(ports));
-    }),
-    createBackupsCommand(ports, setExitCode),
-    createCommandWithHelp('logs')
-      .argument('<CLUSTER>', 'name of the cluster')
+      .action(run(() => lazyCommands.page().run)),
+    createCommandWithHelp('test-notification').action(
+      run(() => lazyCommands.testNotification().run),
+    ),
+    createBackupsCommand(run),
+    createClusterCommand('logs')
       .argument('[SERVER]', 'show logs for this server only')
       .option('-f, --follow', 'print new log lines until interrupted')
       .option('--tail <N>', 'number of recent lines to show per server', parseCountOption, 100)
-      .action(async (cluster: string, server: string | undefined, options: LogsOptions) => {
-        setExitCode(await lazyCommands.logs().run(ports, cluster, server, options));
-      }),
-    createCommandWithHelp('report')
-      .argument('<CLUSTER>', 'name of the cluster')
+      .action(run(() => lazyCommands.logs().run)),
+    createClusterCommand('report')
       .option(
         '-o, --output <FILE>',
         'output file; default: a timestamped file in the current directory',
@@ -217,18 +177,15 @@ function reportingCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Comma
         '--include-data',
         'include statements and error details, which can contain application data',
       )
-      .action(async (cluster: string, options: ReportOptions) => {
-        setExitCode(await lazyCommands.report().run(ports, cluster, options));
-      }),
+      .action(run(() => lazyCommands.report().run)),
   ];
 }
 
 // ── actions ──────────────────────────────────────────────────────────────────────────────────
 
-function actionCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Command[] {
+function actionCommands(run: ActionFactory): Command[] {
   return [
-    createCommandWithHelp('psql')
-      .argument('<CLUSTER>', 'name of the cluster')
+    createClusterCommand('psql')
       .argument(
         '[ARGS...]',
         'arguments for psql; put -- before any that conflict with pgswarm options',
@@ -242,18 +199,12 @@ function actionCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Command[
           'connect as a superuser, even if all regular connection slots are in use',
         ).conflicts('preview'),
       )
-      .action(async (cluster: string, args: string[], options: PsqlOptions) => {
-        setExitCode(await lazyCommands.psql().run(ports, cluster, args, options));
-      }),
-    createCommandWithHelp('delete')
-      .argument('<CLUSTER>', 'name of the cluster')
+      .action(run(() => lazyCommands.psql().run)),
+    createClusterCommand('delete')
       .option('--volumes', 'also delete the data and archive volumes; all data will be lost')
       .option('--yes', 'do not ask for confirmation')
-      .action(async (cluster: string, options: DeleteOptions) => {
-        setExitCode(await lazyCommands.delete().run(ports, cluster, options));
-      }),
-    createCommandWithHelp('promote')
-      .argument('<CLUSTER>', 'name of the cluster')
+      .action(run(() => lazyCommands.delete().run)),
+    createClusterCommand('promote')
       .argument('<SERVER>', 'server to promote')
       .option(
         '--accept-data-loss',
@@ -267,28 +218,17 @@ function actionCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Command[
         parseSecondsOption,
         60,
       )
-      .action(async (cluster: string, server: string, options: PromoteOptions) => {
-        setExitCode(await lazyCommands.promote().run(ports, cluster, server, options));
-      }),
+      .action(run(() => lazyCommands.promote().run)),
   ];
 }
 
 // ── maintenance ──────────────────────────────────────────────────────────────────────────────
 
-function maintenanceCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Command[] {
+function maintenanceCommands(run: ActionFactory): Command[] {
   return [
-    createCommandWithHelp('pause')
-      .argument('<CLUSTER>', 'name of the cluster')
-      .action(async (cluster: string) => {
-        setExitCode(await lazyCommands.pause().runPause(ports, cluster));
-      }),
-    createCommandWithHelp('resume')
-      .argument('<CLUSTER>', 'name of the cluster')
-      .action(async (cluster: string) => {
-        setExitCode(await lazyCommands.pause().runResume(ports, cluster));
-      }),
-    createCommandWithHelp('password')
-      .argument('<CLUSTER>', 'name of the cluster')
+    createClusterCommand('pause').action(run(() => lazyCommands.pause().runPause)),
+    createClusterCommand('resume').action(run(() => lazyCommands.pause().runResume)),
+    createClusterCommand('password')
       .argument('<ROLE>', 'the database owner, or another role declared in the cluster file')
       .addOption(
         new Option(
@@ -297,29 +237,21 @@ function maintenanceCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Com
         ).conflicts('finish'),
       )
       .option('--finish', 'revoke the previous password')
-      .action(async (cluster: string, name: string, options: PasswordOptions) => {
-        setExitCode(await lazyCommands.password().run(ports, cluster, name, options));
-      }),
-    ...createFenceCommands(ports, setExitCode),
-    createCommandWithHelp('restart')
-      .argument('<CLUSTER>', 'name of the cluster')
+      .action(run(() => lazyCommands.password().run)),
+    ...createFenceCommands(run),
+    createClusterCommand('restart')
       .argument('[SERVER]', 'restart only this server')
       .option('--switchover', 'restart the primary as a standby, and wait as a rolling update does')
       .option('--cancel', 'cancel the requested restart')
       .option('--yes', 'do not ask for confirmation')
       .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 600)
-      .action(async (cluster: string, server: string | undefined, options: RestartOptions) => {
-        setExitCode(await lazyCommands.restart().run(ports, cluster, server, options));
-      }),
-    createResolveCommand(ports, setExitCode),
-    createCommandWithHelp('reclone')
-      .argument('<CLUSTER>', 'name of the cluster')
+      .action(run(() => lazyCommands.restart().run)),
+    createResolveCommand(run),
+    createClusterCommand('reclone')
       .argument('<SERVER>', 'standby to reclone')
       .option('--replace-data', "replace the standby's existing data")
       .option('--cancel', 'cancel the reclone and keep the existing data')
       .option('--yes', 'do not ask for confirmation')
-      .action(async (cluster: string, server: string, options: RecloneOptions) => {
-        setExitCode(await lazyCommands.reclone().run(ports, cluster, server, options));
-      }),
+      .action(run(() => lazyCommands.reclone().run)),
   ];
 }

@@ -6,24 +6,15 @@ import {
   parseSecondsOption,
   parseSizeOption,
 } from './arguments';
-import { createCommandWithHelp } from './text/describe';
-import { type ExitCode } from './exit';
+import { createCommandWithHelp, createClusterCommand } from './text/describe';
 import { lazyCommands } from './lazy';
-import { type CliPorts } from './ports';
 import { addRecoveryTargetOptions, RECOVERY_TARGET_OPTIONS } from './restore-target';
 import { type ArchiveCommandOptions } from './commands/archive';
-import { type BackupOptions } from './commands/backup';
-import { type DrillOptions } from './commands/drill';
 import { type LoadDumpOptions } from './commands/load-options';
-import { type RestoreOptions } from './commands/restore';
-import { type CutoverOptions } from './commands/cutover';
 import { DUMP_FORMATS } from '../core/backups/streamed-dump';
-import { type DumpOptions } from './commands/dump';
+import { type ActionFactory, type Implementation } from './action';
 
-export function createArchiveCommands(
-  ports: CliPorts,
-  setExitCode: (code: ExitCode) => void,
-): Command[] {
+export function createArchiveCommands(run: ActionFactory): Command[] {
   return [
     createCommandWithHelp('archive')
       .addArgument(
@@ -37,19 +28,8 @@ export function createArchiveCommands(
           .default(30 * 60_000, '30m'),
       )
       .option('--yes', 'with expire: do not ask for confirmation')
-      .action(
-        async (
-          action: 'pause' | 'resume' | 'expire',
-          cluster: string,
-          options: ArchiveCommandOptions,
-        ) => {
-          setExitCode(
-            await lazyCommands.archive().ARCHIVE_SUBCOMMANDS[action](ports, cluster, options),
-          );
-        },
-      ),
-    createCommandWithHelp('backup')
-      .argument('<CLUSTER>', 'name of the cluster')
+      .action(run(() => runArchiveAction)),
+    createClusterCommand('backup')
       .option('--server <SERVER>', 'server to take the backup on')
       .addOption(
         new Option(
@@ -68,29 +48,19 @@ export function createArchiveCommands(
       )
       .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 86_400)
       .option('--cancel', 'cancel the running backup')
-      .action(async (cluster: string, options: BackupOptions) => {
-        setExitCode(await lazyCommands.backup().runBackup(ports, cluster, options));
-      }),
-    createCommandWithHelp('drill')
-      .argument('<CLUSTER>', 'name of the cluster')
+      .action(run(() => lazyCommands.backup().runBackup)),
+    createClusterCommand('drill')
       .option('--server <SERVER>', 'server to run the restore drill on')
       .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 86_400)
       .option('--remote', 'restore from the off-site store, as if all nodes were lost')
       .option('--cancel', 'cancel the running restore drill')
-      .action(async (cluster: string, options: DrillOptions) => {
-        setExitCode(await lazyCommands.drill().run(ports, cluster, options));
-      }),
+      .action(run(() => lazyCommands.drill().run)),
   ];
 }
 
-export function createRestoreCommands(
-  ports: CliPorts,
-  setExitCode: (code: ExitCode) => void,
-): Command[] {
+export function createRestoreCommands(run: ActionFactory): Command[] {
   return [
-    addRecoveryTargetOptions(
-      createCommandWithHelp('restore').argument('<CLUSTER>', 'name of the cluster'),
-    )
+    addRecoveryTargetOptions(createClusterCommand('restore'))
       .option('--accept', 'keep the restored data')
       .option('--undo', 'discard the restored data and return to the previous data')
       .option('--preview', 'restore a temporary copy for inspection without changing the cluster')
@@ -98,11 +68,8 @@ export function createRestoreCommands(
       .option('--end-preview', 'delete the preview')
       .option('--yes', 'do not ask for confirmation')
       .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 86_400)
-      .action(async (cluster: string, options: RestoreOptions) => {
-        setExitCode(await lazyCommands.restore().restore(ports, cluster, options));
-      }),
-    createCommandWithHelp('cutover')
-      .argument('<CLUSTER>', 'name of the cluster')
+      .action(run(() => lazyCommands.restore().restore)),
+    createClusterCommand('cutover')
       .option('--cancel', 'stop following, and remove the slots and publications from the source')
       .addOption(
         new Option(
@@ -124,11 +91,8 @@ export function createRestoreCommands(
       )
       .option('--yes', 'do not ask for confirmation')
       .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 86_400)
-      .action(async (cluster: string, options: CutoverOptions) => {
-        setExitCode(await lazyCommands.cutover().run(ports, cluster, options));
-      }),
-    createCommandWithHelp('load')
-      .argument('<CLUSTER>', 'name of the cluster')
+      .action(run(() => lazyCommands.cutover().run)),
+    createClusterCommand('load')
       .argument('[BACKUP]', 'ID of a dump backup, a file or directory, or - for standard input')
       .option('--database <NAME>', 'database to load; default: spec.postgres.database')
       .option('--replace', 'replace an existing database')
@@ -151,32 +115,13 @@ export function createRestoreCommands(
           ['cancel', 'replace', 'undo'],
         ),
       )
-      .action(
-        async (
-          cluster: string,
-          backup: string | undefined,
-          options: LoadDumpOptions,
-          command: Command,
-        ) => {
-          const load = lazyCommands.load();
-          if (options.cancel === true) setExitCode(await load.cancel(ports, cluster));
-          else if (options.undo === true || options.discardPrevious === true) {
-            setExitCode(await load.runOnPrevious(ports, cluster, backup, options));
-          } else if (backup === undefined) {
-            command.error("error: missing required argument 'BACKUP'");
-          } else setExitCode(await load.run(ports, cluster, backup, options));
-        },
-      ),
+      .action(run(() => runLoadAction)),
   ];
 }
 
-export const createDumpCommand = (
-  ports: CliPorts,
-  setExitCode: (code: ExitCode) => void,
-): Command =>
+export const createDumpCommand = (run: ActionFactory): Command =>
   addRecoveryTargetOptions(
-    createCommandWithHelp('dump')
-      .argument('<CLUSTER>', 'name of the cluster')
+    createClusterCommand('dump')
       .option('--database <NAME>', 'database to dump; default: spec.postgres.database')
       .option(
         '--schema <PATTERN>',
@@ -206,6 +151,24 @@ export const createDumpCommand = (
     )
     .option('--accept-data-loss', 'dump even if rows would be omitted')
     .option('--wait <SECONDS>', 'how long to wait for the copy', parseSecondsOption, 86_400)
-    .action(async (cluster: string, options: DumpOptions) => {
-      setExitCode(await lazyCommands.dump().run(ports, cluster, options));
-    });
+    .action(run(() => lazyCommands.dump().run));
+
+const runArchiveAction: Implementation = (
+  ports,
+  action: 'pause' | 'resume' | 'expire',
+  cluster: string,
+  options: ArchiveCommandOptions,
+) => lazyCommands.archive().ARCHIVE_SUBCOMMANDS[action](ports, cluster, options);
+
+const runLoadAction: Implementation = (
+  ports,
+  ...[cluster, backup, options, command]: [string, string | undefined, LoadDumpOptions, Command]
+) => {
+  const load = lazyCommands.load();
+  if (options.cancel === true) return load.cancel(ports, cluster);
+  if (options.undo === true || options.discardPrevious === true) {
+    return load.runOnPrevious(ports, cluster, backup, options);
+  }
+  if (backup === undefined) return command.error("error: missing required argument 'BACKUP'");
+  return load.run(ports, cluster, backup, options);
+};

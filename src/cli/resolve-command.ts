@@ -1,18 +1,12 @@
 /** Defines `pgswarm resolve`. */
 import { type Command, Option } from 'commander';
 import { parseSecondsOption } from './arguments';
-import { type ResolveOptions } from './commands/resolve';
-import { type ExitCode } from './exit';
 import { lazyCommands } from './lazy';
-import { type CliPorts } from './ports';
-import { createCommandWithHelp } from './text/describe';
+import { createClusterCommand } from './text/describe';
+import { type ActionFactory } from './action';
 
-export function createResolveCommand(
-  ports: CliPorts,
-  setExitCode: (code: ExitCode) => void,
-): Command {
-  return createCommandWithHelp('resolve')
-    .argument('<CLUSTER>', 'name of the cluster')
+export function createResolveCommand(run: ActionFactory): Command {
+  return createClusterCommand('resolve')
     .option('--keep <SERVER>', 'server whose data is kept; it becomes the primary')
     .option('--accept-data-loss', 'discard commits that exist only on other servers')
     .addOption(
@@ -22,7 +16,5 @@ export function createResolveCommand(
     )
     .option('--yes', 'do not ask for confirmation')
     .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 600)
-    .action(async (cluster: string, options: ResolveOptions) => {
-      setExitCode(await lazyCommands.resolve().run(ports, cluster, options));
-    });
+    .action(run(() => lazyCommands.resolve().run));
 }

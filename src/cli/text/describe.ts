@@ -2,7 +2,9 @@
 import { Command } from 'commander';
 import { COMMAND_DESCRIPTIONS } from './descriptions';
 
-export function createCommandWithHelp(name: keyof typeof COMMAND_DESCRIPTIONS): Command {
+type CommandName = keyof typeof COMMAND_DESCRIPTIONS;
+
+export function createCommandWithHelp(name: CommandName): Command {
   const { description, summary, examples } = COMMAND_DESCRIPTIONS[name];
   const lines = examples.map((line) => `  $ ${line}`);
   return new Command(name)
@@ -10,3 +12,7 @@ export function createCommandWithHelp(name: keyof typeof COMMAND_DESCRIPTIONS): 
     .description(description)
     .addHelpText('after', `\nExamples:\n${lines.join('\n')}`);
 }
+
+/** Creates a command whose first argument is the name of a cluster. */
+export const createClusterCommand = (name: CommandName): Command =>
+  createCommandWithHelp(name).argument('<CLUSTER>', 'name of the cluster');
