@@ -1,7 +1,6 @@
 /** The external dependencies of the commands, injected so that tests can replace them. */
 import { type Duplex, type Readable } from 'node:stream';
 import { type ServerClients } from '../core/swarm/endpoint/clients';
-import { type DecisionRecording } from '../core/reconcile/leader-memory/recording';
 import { type HistoryEntry } from '../core/reconcile/history';
 import { type ObservedSwarm } from '../core/model/observation';
 import { type ClusterStatusResponse } from '../operator/operator';
@@ -102,8 +101,8 @@ export interface OperatorClient {
    * `since` is null.
    */
   history(name: string, since: string | null): Promise<readonly HistoryEntry[]>;
-  /** Returns the operator leader's recent observations and decisions. */
-  recordings(name: string): Promise<readonly DecisionRecording[]>;
+  /** Returns the operator leader's recent observations and decisions, as `encodeRecording` wrote them. */
+  recordings(name: string): Promise<readonly unknown[]>;
   /**
    * Returns the credentials for a database role declared in the spec. Defaults to the database
    * owner.

@@ -121,8 +121,8 @@ export const createInstanceComponents = (
     { report: () => remote.report() },
     {
       report: () => scratchRestores.report(),
-      follow: ({ assignment: { rehearsal, settings } }) =>
-        scratchRestores.applyOrder(rehearsal, settings),
+      follow: ({ assignment: { scratchRestore, settings } }) =>
+        scratchRestores.applyOrder(scratchRestore, settings),
       abortBackgroundWork: (because) => scratchRestores.abortBackgroundWork(because),
     },
     {

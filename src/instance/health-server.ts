@@ -13,6 +13,7 @@ import { type Log } from '../adapters/log';
 import { spanOf } from '../core/postgres/position';
 import { type Report, type AssignedTask } from '../core/model/protocol';
 import { isStreaming } from './postgres/stream-failures';
+import { encodeReport } from '../adapters/control/codec';
 
 export interface InstanceHealth {
   /** This instance's report. It contains no secrets. */
@@ -122,7 +123,7 @@ function answer(
       return toHttpResponse(checkReplicaHealth(health, lag === null ? null : Number(lag)), health);
     }
     case '/status':
-      return { status: 200, body: health.report };
+      return { status: 200, body: encodeReport(health.report) };
     default: {
       const reason = `unknown path; available paths: /healthz, /primary, /replica, /status, ${METRICS_PATH}`;
       return { status: 404, body: { reason } };

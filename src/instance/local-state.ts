@@ -178,8 +178,8 @@ const IDLE: ComponentReportFields = {
   archive: null,
   backup: null,
   backups: [],
-  rehearsal: null,
-  prospect: null,
+  scratchRestore: null,
+  restoreFeasibility: null,
   restored: null,
 };
 
@@ -488,7 +488,7 @@ export class LocalState {
     const { strayLsn, reclonedFor, losslessTerm, syncOverride } = this.#values.markers;
     const { through } = this.#values.upstream ?? {};
     const parts = this.#options.parts().reduce((all, part) => ({ ...all, ...part.report() }), IDLE);
-    const obeys =
+    const currentAssignment =
       assignment === null
         ? null
         : {
@@ -501,7 +501,7 @@ export class LocalState {
     return {
       ...this.#options.identity,
       protocol: PROTOCOL_VERSION,
-      obeys,
+      currentAssignment,
       ...(strayLsn === undefined ? {} : { strayLsn }),
       ...(this.#isStranded(postgres) && { needsUpstream: true }),
       ...this.#inconsistency(),

@@ -21,6 +21,7 @@ import { type Notifier } from './notifications/notifier';
 import { type OverlayMonitor } from './overlay-monitor';
 import { ACTIVITY_API_PATH, CLIENTS_API_PATH } from '../adapters/control/peer-server';
 import { askInstance, type InstanceRequest } from './instance-request';
+import { encodeObservation } from '../adapters/control/codec';
 
 /** Login details for a database role. `owner` is the login name. */
 export interface DatabaseCredentials {
@@ -49,7 +50,8 @@ export const createCliRoutes = (
     path: '/v1/clusters/:cluster',
     handle: async ({ cluster = '' }) => {
       await operator.untilInformed(cluster);
-      return operator.getStatus(cluster);
+      const response = operator.getStatus(cluster);
+      return { ...response, observation: encodeObservation(response.observation) };
     },
   },
   {

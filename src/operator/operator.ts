@@ -216,7 +216,7 @@ export class Operator {
   }
 
   report(report: Report): HeartbeatResponse | NotLeaderResponse {
-    this.#ports.leadership.recordEpoch?.(report.obeys?.leaderEpoch ?? 0);
+    this.#ports.leadership.recordEpoch?.(report.currentAssignment?.leaderEpoch ?? 0);
     const answer = this.#isLeading() ? this.#controllers.get(report.cluster)?.report(report) : null;
     return answer ?? { notLeader: true, leader: this.#ports.leadership.leaderAddress() };
   }

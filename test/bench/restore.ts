@@ -142,7 +142,7 @@ async function restore(
   await copy.start();
   const server = copy.home.split('/').at(-1) ?? '';
   copies.assign(server, { kind: 'wait', because: 'benchmark' });
-  await copies.until(server, ({ obeys }) => obeys?.task === 'wait');
+  await copies.until(server, ({ currentAssignment }) => currentAssignment?.task === 'wait');
   const source = buildBootstrapRestoreConfig({
     volume: 'pgswarm.orders.pg1.archive',
     target: { latest: true },

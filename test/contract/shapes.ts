@@ -108,9 +108,8 @@ class Reader {
 
   /** Finds the type of an instance manager's report. */
   reported(node: ts.Node): readonly Named[] {
-    if (!ts.isInterfaceDeclaration(node) || node.name.text !== 'InstanceHealth') return [];
-    const report = this.#checker.getTypeAtLocation(node).getProperty('report')!;
-    return [['GET /status', [this.#checker.getTypeOfSymbol(report)]]];
+    const isSent = ts.isCallExpression(node) && node.expression.getText() === 'encodeReport';
+    return isSent ? [['GET /status', [this.#checker.getTypeAtLocation(node)]]] : [];
   }
 
   shapeOf(types: readonly ts.Type[]): Shape {

@@ -436,8 +436,8 @@ describe('the activity of a server', function () {
     leader.assign('pg1', { kind: 'stop', because: 'the test moves the counter' });
     await leader.until(
       'pg1',
-      ({ postgres, obeys }) =>
-        obeys?.task === 'stop' &&
+      ({ postgres, currentAssignment }) =>
+        currentAssignment?.task === 'stop' &&
         postgres.state === 'stopped' &&
         postgres.control?.clusterState === 'shut down',
       PATIENCE_MS,

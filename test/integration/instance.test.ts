@@ -22,8 +22,8 @@ import { once } from 'node:events';
 const CLUSTER = 'orders';
 const SETTINGS = settingsWith({ archive: { compression: 'zstd', timeoutMs: 300_000 } });
 
-const isStopped = ({ postgres, obeys }: Report): boolean =>
-  postgres.state === 'stopped' && obeys?.task === 'stop';
+const isStopped = ({ postgres, currentAssignment }: Report): boolean =>
+  postgres.state === 'stopped' && currentAssignment?.task === 'stop';
 
 /** The fields of a standby task other than its upstream. */
 const STANDBY = { slots: [], sync: null, restartFor: null } as const;
@@ -94,7 +94,10 @@ describe('an instance manager with PostgreSQL', () => {
   it('reports an empty volume and waits for an assignment', async () => {
     leader.assign('pg1', { kind: 'wait', because: 'test' });
     leader.assign('pg2', { kind: 'wait', because: 'test' });
-    const { report } = await leader.until('pg1', ({ obeys }) => obeys?.task === 'wait');
+    const { report } = await leader.until(
+      'pg1',
+      ({ currentAssignment }) => currentAssignment?.task === 'wait',
+    );
     expect(report.volume.kind).to.equal('empty');
     expect(report.postgres).to.deep.equal({
       state: 'stopped',
@@ -349,7 +352,8 @@ describe('an instance manager with PostgreSQL', () => {
     await pg2.start();
     const { report } = await leader.until(
       'pg2',
-      ({ obeys, postgres }) => obeys === null && postgres.state === 'standby',
+      ({ currentAssignment, postgres }) =>
+        currentAssignment === null && postgres.state === 'standby',
     );
     expect(report.volume.kind).to.equal('tagged');
     leader.assign('pg2', { kind: 'standby', upstream: upstream('pg2', pg1, 'pg1'), ...STANDBY });
@@ -386,9 +390,12 @@ describe('an instance manager with PostgreSQL', () => {
     expect(await pg1.controlData()).to.match(/cluster state: +shut down\n/);
     leader.forget('pg1');
     await pg1.start();
-    await leader.until('pg1', ({ obeys }) => obeys === null);
+    await leader.until('pg1', ({ currentAssignment }) => currentAssignment === null);
     leader.assign('pg1', { kind: 'wait', because: 'test' });
-    const { report } = await leader.until('pg1', ({ obeys }) => obeys?.task === 'wait');
+    const { report } = await leader.until(
+      'pg1',
+      ({ currentAssignment }) => currentAssignment?.task === 'wait',
+    );
     expect(report.postgres.state).to.equal('stopped');
     leader.assign('pg1', primary(null, ['pg2']));
     await leader.until('pg1', isPrimary);
@@ -413,7 +420,7 @@ describe('an instance manager with PostgreSQL', () => {
     await pg3.start();
     const { report } = await leader.until(
       'pg3',
-      ({ obeys, volume }) => obeys === null && volume.kind !== 'tagged',
+      ({ currentAssignment, volume }) => currentAssignment === null && volume.kind !== 'tagged',
     );
     expect(report.volume.kind).to.equal('empty');
     expect(existsSync(join(pg3.volume, 'pgdata.new'))).to.equal(false);

@@ -159,7 +159,7 @@ describe('a cluster with restrictive settings', function () {
     assign(name, { kind: 'stop', because: 'test' });
     await leader.until(
       name,
-      (each) => each.postgres.state === 'stopped' && each.obeys?.task === 'stop',
+      (each) => each.postgres.state === 'stopped' && each.currentAssignment?.task === 'stop',
     );
   }
 

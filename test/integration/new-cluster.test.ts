@@ -112,7 +112,10 @@ describe("a new cluster restored from another cluster's archive", function () {
   };
   const refusal = async (server: string, task: AssignedTask): Promise<string> => {
     copies.assign(server, { kind: 'wait', because: 'test' });
-    await copies.until(server, ({ obeys, problem }) => obeys?.task === 'wait' && problem === null);
+    await copies.until(
+      server,
+      ({ currentAssignment, problem }) => currentAssignment?.task === 'wait' && problem === null,
+    );
     copies.assign(server, task);
     const { report } = await copies.until(server, ({ problem }) => problem !== null, 60_000);
     expect(report.volume.kind).to.equal('empty');

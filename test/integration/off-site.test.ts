@@ -169,13 +169,13 @@ describe('an off-site copy', function () {
       backup: null,
       isRemote: true,
     } as const;
-    await run({ rehearsal: { ...order, id, query }, settings });
+    await run({ scratchRestore: { ...order, id, query }, settings });
     const { report } = await orders.until(
       'pg1',
-      ({ rehearsal }) => rehearsal?.id === id && rehearsal.state === 'ended',
+      ({ scratchRestore }) => scratchRestore?.id === id && scratchRestore.state === 'ended',
       90_000,
     );
-    return report.rehearsal?.outcome ?? null;
+    return report.scratchRestore?.outcome ?? null;
   };
 
   it('is uploaded completely and reported as complete', async () => {

@@ -145,7 +145,7 @@ describe('a rejoining server', function () {
   it('reports that the lost transactions passed an overridden synchronous_standby_names', async () => {
     const earlier = leader.last(other(primary))?.divergence;
     expect(earlier).to.include({ transactions: 1 }).and.not.to.have.property('wasSyncOverridden');
-    const term = leader.last(primary)?.obeys?.term;
+    const term = leader.last(primary)?.currentAssignment?.term;
     const old = await crashWithLosses(1, {
       afterCrash: async (name) => {
         writeFileSync(join(dataOf(name), 'pgswarm-sync-override'), `${term}\n`);
@@ -158,7 +158,7 @@ describe('a rejoining server', function () {
   });
 
   it('ignores an override that the server inherited from the primary of an earlier term', async () => {
-    const term = leader.last(primary)!.obeys!.term;
+    const term = leader.last(primary)!.currentAssignment!.term;
     const old = await crashWithLosses(1, {
       afterCrash: async (name) => {
         writeFileSync(join(dataOf(name), 'pgswarm-sync-override'), `${term - 1}\n`);
@@ -666,14 +666,15 @@ describe('a rejoining server', function () {
     leader.assign(name, { kind: 'stop', because: 'test' });
     await until(
       name,
-      ({ postgres, obeys }) => postgres.state === 'stopped' && obeys?.task === 'stop',
+      ({ postgres, currentAssignment }) =>
+        postgres.state === 'stopped' && currentAssignment?.task === 'stop',
     );
   }
 
   /** Kills PostgreSQL and leaves it stopped, as after a failover. */
   async function crash(name: Name): Promise<void> {
     leader.assign(name, { kind: 'wait', because: 'test' });
-    await until(name, ({ obeys }) => obeys?.task === 'wait');
+    await until(name, ({ currentAssignment }) => currentAssignment?.task === 'wait');
     process.kill(servers[name].postmasterPid, 'SIGKILL');
     await until(name, ({ postgres }) => postgres.state === 'stopped');
   }
@@ -854,7 +855,7 @@ describe('a rejoining server', function () {
   const volumeOf = (name: Name): readonly string[] => readdirSync(servers[name].volume);
   const isDone = (name: Name): boolean => {
     const last = leader.last(name);
-    return last !== null && last.obeys?.task === 'standby' && isStreaming(last);
+    return last !== null && last.currentAssignment?.task === 'standby' && isStreaming(last);
   };
 
   function reportsOf(name: Name): readonly Report[] {
@@ -872,7 +873,7 @@ describe('a rejoining server', function () {
   }
 
   function termOf(name: Name): number {
-    return (reportsOf(name).at(-1)?.obeys?.term ?? 0) - 1;
+    return (reportsOf(name).at(-1)?.currentAssignment?.term ?? 0) - 1;
   }
 
   /** Returns the actions started in this scenario. The log uses wall-clock timestamps. */

@@ -34,14 +34,14 @@ describe('an in-place restore with damaged backups', function () {
     await server.lead();
 
     damage(older);
-    const rehearsal = {
+    const scratchRestore = {
       id: 'd1',
       kind: 'drill',
       target: wish.target,
       backup: null,
       query: null,
     } as const;
-    leader.assign('pg1', primaryWith(), { rehearsal });
+    leader.assign('pg1', primaryWith(), { scratchRestore });
     await leader.until(
       'pg1',
       ({ backups }) => backups[0]?.verification?.isCorrupt === true,

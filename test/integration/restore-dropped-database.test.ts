@@ -72,8 +72,8 @@ describe('a restore to just before DROP DATABASE', function () {
   ]) {
     it(`recovers all rows when the target is ${name}`, async () => {
       const wish = server.wish(target());
-      const prospect = await server.ask(wish);
-      expect(prospect.words).to.match(/a DROP DATABASE was in progress at the recovery target/);
+      const feasibility = await server.ask(wish);
+      expect(feasibility.words).to.match(/a DROP DATABASE was in progress at the recovery target/);
       const { restored } = await server.restore(wish);
       expect(restored).to.include({ state: 'reached' });
       expect(restored?.remark).to.match(/^a DROP DATABASE was in progress at the recovery target/);

@@ -70,9 +70,9 @@ describe('a restore of an idle database', function () {
   ];
   for (const { name, target, words } of refusals) {
     it(`rejects ${name} before stopping the server, and reports the recovery window`, async () => {
-      const prospect = await server.ask(server.wish(target()));
-      expect(prospect.isPossible, prospect.words).to.equal(false);
-      expect(prospect.words).to.match(words);
+      const feasibility = await server.ask(server.wish(target()));
+      expect(feasibility.isPossible, feasibility.words).to.equal(false);
+      expect(feasibility.words).to.match(words);
       expect(await server.rows(ROWS)).to.equal('1 2 3');
     });
   }
@@ -102,8 +102,8 @@ describe('a restore of an idle database', function () {
   for (const { name, target, rows } of points) {
     it(`recovers to ${name}`, async () => {
       const wish = server.wish(target());
-      const prospect = await server.ask(wish);
-      expect(prospect.isPossible, prospect.words).to.equal(true);
+      const feasibility = await server.ask(wish);
+      expect(feasibility.isPossible, feasibility.words).to.equal(true);
       const { restored } = await server.restore(wish);
       expect(restored).to.include({ state: 'reached' });
       expect(await server.rows(ROWS)).to.equal(rows);

@@ -41,9 +41,12 @@ describe('an in-place restore with PostgreSQL', function () {
   const now = (): string => new Date().toISOString();
   /** Asks the primary whether a recovery target is reachable, without changing any data. */
   const ask = async (order: InPlaceRestoreRequest) => {
-    leader.assign('pg1', primaryWith(), { prospect: order });
-    const { report } = await leader.until('pg1', ({ prospect }) => prospect?.id === order.id);
-    return report.prospect!;
+    leader.assign('pg1', primaryWith(), { plannedRestore: order });
+    const { report } = await leader.until(
+      'pg1',
+      ({ restoreFeasibility: feasibility }) => feasibility?.id === order.id,
+    );
+    return report.restoreFeasibility!;
   };
   const restore = async (order: InPlaceRestoreRequest): Promise<Report> => {
     leader.assign('pg1', { kind: 'restored', order }, ISOLATED);
@@ -108,8 +111,8 @@ describe('an in-place restore with PostgreSQL', function () {
   });
 
   it('is rejected without side effects if there is no backup', async () => {
-    const prospect = await ask(orderTo({ kind: 'latest' }));
-    expect(prospect.isPossible, prospect.words).to.equal(false);
+    const feasibility = await ask(orderTo({ kind: 'latest' }));
+    expect(feasibility.isPossible, feasibility.words).to.equal(false);
     expect(leader.last('pg1')?.postgres.state).to.equal('primary');
   });
 
@@ -126,9 +129,9 @@ describe('an in-place restore with PostgreSQL', function () {
     afterFirst = await write('first');
     beforeDrop = await write('second');
     await pg1.sql('drop table history');
-    const prospect = await ask(orderTo(time(beforeDrop)));
-    expect(prospect).to.include({ isPossible: true });
-    expect(prospect.words).to.match(/from backup 20260101T000000Z on timeline 1/);
+    const feasibility = await ask(orderTo(time(beforeDrop)));
+    expect(feasibility).to.include({ isPossible: true });
+    expect(feasibility.words).to.match(/from backup 20260101T000000Z on timeline 1/);
     const early = await ask(orderTo(time('2020-01-01T00:00:00Z')));
     expect(early.isPossible).to.equal(false);
     expect(early.words).to.match(/recovery window on timeline 1 starts at/);
@@ -199,8 +202,8 @@ describe('an in-place restore with PostgreSQL', function () {
     const here = await write('fourth');
     await write('fifth');
     const point = orderTo(time(here));
-    const prospect = await ask(point);
-    expect(prospect.words).to.match(/from backup \S+ on timeline 2/);
+    const feasibility = await ask(point);
+    expect(feasibility.words).to.match(/from backup \S+ on timeline 2/);
     await restore(point);
     expect(await rows()).to.equal('first third fourth');
     const left = orderTo(time(beforeDrop), { timeline: 1 });
@@ -220,7 +223,7 @@ describe('an in-place restore with PostgreSQL', function () {
     await pg1.die();
     const asked = ask(orderTo({ kind: 'latest' }));
     await pg1.start();
-    const prospect = await asked;
-    expect(prospect.isPossible, prospect.words).to.equal(true);
+    const feasibility = await asked;
+    expect(feasibility.isPossible, feasibility.words).to.equal(true);
   });
 });

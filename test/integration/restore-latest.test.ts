@@ -153,20 +153,20 @@ describe('a restore to latest', function () {
       database: 'app',
     });
     const query = 'select n = 7 from late';
-    const rehearsal = {
+    const scratchRestore = {
       id: 'd1',
       kind: 'drill',
       target: DRILL_RECOVERY_TARGET,
       backup: null,
       query,
     } as const;
-    server.leader.assign('pg1', primaryWith(), { rehearsal });
+    server.leader.assign('pg1', primaryWith(), { scratchRestore });
     const { report } = await server.leader.until(
       'pg1',
-      (each) => each.rehearsal?.state === 'ended',
+      (each) => each.scratchRestore?.state === 'ended',
       90_000,
     );
-    expect(report.rehearsal?.outcome?.problem).to.equal(null);
+    expect(report.scratchRestore?.outcome?.problem).to.equal(null);
   });
 
   it('does not report success in place if replay ends early', async () => {

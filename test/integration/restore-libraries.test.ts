@@ -39,14 +39,14 @@ describe('a drill of a cluster with preloaded libraries', function () {
   async function drill(id: string, query: string): Promise<void> {
     server.leader.assign('pg1', primaryWith(), {
       settings: settingsWith({ parameters: PRELOADED }),
-      rehearsal: { id, kind: 'drill', target: DRILL_RECOVERY_TARGET, backup: null, query },
+      scratchRestore: { id, kind: 'drill', target: DRILL_RECOVERY_TARGET, backup: null, query },
     });
     const { report } = await server.leader.until(
       'pg1',
-      ({ rehearsal }) => rehearsal?.id === id && rehearsal.state === 'ended',
+      ({ scratchRestore }) => scratchRestore?.id === id && scratchRestore.state === 'ended',
       240_000,
     );
-    expect(report.rehearsal?.outcome?.problem, report.rehearsal?.words).to.equal(null);
+    expect(report.scratchRestore?.outcome?.problem, report.scratchRestore?.words).to.equal(null);
   }
 
   it('has the libraries and their parameters, but no background workers', async () => {

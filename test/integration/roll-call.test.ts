@@ -26,8 +26,10 @@ describe('a standby that answers a roll call', () => {
 
   const answered =
     (rollCall: string) =>
-    ({ obeys, postgres }: Report): boolean =>
-      obeys?.rollCall === rollCall && postgres.state === 'standby' && postgres.receivedLsn !== null;
+    ({ currentAssignment, postgres }: Report): boolean =>
+      currentAssignment?.rollCall === rollCall &&
+      postgres.state === 'standby' &&
+      postgres.receivedLsn !== null;
   const receivedBy = ({ postgres }: Report): Lsn =>
     (postgres.state === 'standby' ? postgres.receivedLsn : null) ?? '0/0';
   const call = (rollCall: string): Partial<Assignment> => ({ ...LAST_CALL, rollCall });

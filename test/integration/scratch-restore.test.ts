@@ -137,27 +137,27 @@ describe('a scratch restore', function () {
     return order({ kind: 'preview', target: parsed.target });
   }
 
-  async function begin(rehearsal: ScratchRestoreInstruction): Promise<void> {
-    leader.assign('pg1', PRIMARY, { rehearsal });
-    await leader.until('pg1', (report) => workOf(report, rehearsal) !== null);
+  async function begin(scratchRestore: ScratchRestoreInstruction): Promise<void> {
+    leader.assign('pg1', PRIMARY, { scratchRestore });
+    await leader.until('pg1', (report) => workOf(report, scratchRestore) !== null);
   }
 
   async function come(
-    rehearsal: ScratchRestoreInstruction,
+    scratchRestore: ScratchRestoreInstruction,
     state: ScratchRestoreProgress['state'],
   ): Promise<ScratchRestoreProgress> {
     const { report } = await leader.until(
       'pg1',
-      (each) => workOf(each, rehearsal)?.state === state,
+      (each) => workOf(each, scratchRestore)?.state === state,
       RESTORE_TIMEOUT_MS,
     );
-    return workOf(report, rehearsal)!;
+    return workOf(report, scratchRestore)!;
   }
 
   const workOf = (
-    { rehearsal }: Report,
+    { scratchRestore }: Report,
     { id }: ScratchRestoreInstruction,
-  ): ScratchRestoreProgress | null => (rehearsal?.id === id ? rehearsal : null);
+  ): ScratchRestoreProgress | null => (scratchRestore?.id === id ? scratchRestore : null);
 
   const scratch = (): string => join(pg1.home, 'archive', 'scratch');
   const dataDirectory = (): string => join(scratch(), 'copy', 'pgdata');
@@ -234,7 +234,7 @@ describe('a scratch restore', function () {
 
   it('warns that a preview of the latest state lacks the WAL that could not be archived', async () => {
     const wordsFor = async (archivePauseMs: number | null): Promise<string> => {
-      const rehearsal = preview({ latest: true });
+      const scratchRestore = preview({ latest: true });
       leader.archivePauseMs = archivePauseMs;
       leader.assign('pg1', PRIMARY);
       await leader.until(
@@ -242,8 +242,8 @@ describe('a scratch restore', function () {
         ({ archive }) => (archive?.pausedLeftMs === null) === (archivePauseMs === null),
       );
       sql('select txid_current()');
-      await begin(rehearsal);
-      const { words } = await come(rehearsal, 'ready');
+      await begin(scratchRestore);
+      const { words } = await come(scratchRestore, 'ready');
       leader.assign('pg1', PRIMARY);
       await until(isNothingLeft);
       return words;
@@ -258,7 +258,7 @@ describe('a scratch restore', function () {
   ]) {
     it(`restarts if the instance manager is killed while the backup is being ${step}`, async () => {
       const drill = order();
-      leader.assign('pg1', PRIMARY, { rehearsal: drill });
+      leader.assign('pg1', PRIMARY, { scratchRestore: drill });
       await until(isReached);
       await pg1.die();
       expect(findServerProcesses(dataDirectory())).to.deep.equal([]);
@@ -267,7 +267,7 @@ describe('a scratch restore', function () {
       leader.assign('pg1', PRIMARY);
       await pg1.start();
       await leader.until('pg1', ({ postgres }) => postgres.state === 'primary');
-      leader.assign('pg1', PRIMARY, { rehearsal: drill });
+      leader.assign('pg1', PRIMARY, { scratchRestore: drill });
       const { outcome } = await come(drill, 'ended');
       expect(outcome).to.deep.include({ backup: 'b1', problem: null });
       expect(isNothingLeft()).to.equal(true);
@@ -289,7 +289,7 @@ describe('a scratch restore', function () {
     const wanted = preview({ immediate: true });
     await begin(wanted);
     await come(wanted, 'ready');
-    leader.assign('pg1', { kind: 'stop', because: 'test' }, { rehearsal: wanted });
+    leader.assign('pg1', { kind: 'stop', because: 'test' }, { scratchRestore: wanted });
     expect((await come(wanted, 'given up')).words).to.equal('the server is being stopped');
     await leader.until('pg1', ({ postgres }) => postgres.state === 'stopped');
     await until(isNothingLeft);

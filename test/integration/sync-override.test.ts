@@ -82,7 +82,10 @@ describe('an edit of synchronous_standby_names', () => {
     const isLater = (each: Report): boolean => each.bootId !== report.bootId && isRestored(each);
     const { sequence } = (await leader.until('pg1', isLater)).report;
     const later = await leader.until('pg1', (each) => each.sequence > sequence + 3);
-    expect(later.report.syncOverride).to.deep.equal({ term: report.obeys?.term, syncNames: '' });
+    expect(later.report.syncOverride).to.deep.equal({
+      term: report.currentAssignment?.term,
+      syncNames: '',
+    });
 
     await pg2.start();
     await leader.until('pg1', isCleared);

@@ -93,15 +93,15 @@ describe('restored tablespaces', function () {
       const [count, sum] = wanted.split('|');
       const query = `select count(*) = ${count} and sum(n) = ${sum} and (select sum(n) = 7 from t_${format}) from numbers_old`;
       orders += 1;
-      const rehearsal: ScratchRestoreInstruction = {
+      const scratchRestore: ScratchRestoreInstruction = {
         ...{ id: `c${orders}`, kind: 'drill', target: DRILL_RECOVERY_TARGET, backup, query },
       };
-      servers.tell({ rehearsal });
+      servers.tell({ scratchRestore });
       const { report } = await servers.until(
         'pg1',
-        ({ rehearsal: work }) => work?.id === rehearsal.id && work.state === 'ended',
+        ({ scratchRestore: work }) => work?.id === scratchRestore.id && work.state === 'ended',
       );
-      const { outcome, words } = report.rehearsal!;
+      const { outcome, words } = report.scratchRestore!;
       expect(outcome, words).to.deep.include({ backup, problem: null });
     });
   }

@@ -215,7 +215,7 @@ describe('tablespaces with PostgreSQL', function () {
     order: Partial<ScratchRestoreInstruction>,
   ): Promise<ScratchRestoreProgress> {
     orders += 1;
-    const rehearsal: ScratchRestoreInstruction = {
+    const scratchRestore: ScratchRestoreInstruction = {
       ...{
         id: `c${orders}`,
         kind: 'drill',
@@ -225,12 +225,12 @@ describe('tablespaces with PostgreSQL', function () {
       },
       ...order,
     };
-    servers.tell({ rehearsal });
+    servers.tell({ scratchRestore });
     const { report } = await servers.until(
       servers.primary,
-      ({ rehearsal: work }) => work?.id === rehearsal.id && work.state !== 'running',
+      ({ scratchRestore: work }) => work?.id === scratchRestore.id && work.state !== 'running',
     );
-    return report.rehearsal!;
+    return report.scratchRestore!;
   }
 
   const named = (name: string): RestoreTarget => ({

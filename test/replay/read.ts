@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
 import { type DecisionRecording } from '../../src/core/reconcile/leader-memory/recording';
+import { decodeRecording } from '../../src/adapters/control/codec';
 
 const FILE = 'recordings.jsonl';
 /** Recordings exceed the default output buffer of a child process. */
@@ -12,7 +13,7 @@ export function readRecordings(file: string): readonly DecisionRecording[] {
   return textIn(file)
     .split('\n')
     .filter((line) => line !== '')
-    .map((line) => JSON.parse(line) as DecisionRecording);
+    .map((line) => decodeRecording(JSON.parse(line)));
 }
 
 function textIn(file: string): string {

@@ -111,7 +111,7 @@ function withoutSkipping(): Undo {
     // The original calls the unmodified functions of its own module.
     isLeaseContractAcknowledged: (view: ClusterView) =>
       contractModule.isSameLeaseContract(
-        view.primary?.report?.obeys?.contract ?? null,
+        view.primary?.report?.currentAssignment?.contract ?? null,
         contractModule.assignedLeaseContract(view),
       ),
   });
@@ -491,7 +491,7 @@ const skippingOne = (contract: LeaseContract | null): LeaseContract | null =>
 
 function answered(server: ServerView, { state }: ClusterView): ServerView {
   const { report } = server;
-  if (report?.obeys == null) return server;
-  const obeys = { ...report.obeys, rollCall: state.change?.id ?? null };
-  return { ...server, report: { ...report, obeys } };
+  if (report?.currentAssignment == null) return server;
+  const currentAssignment = { ...report.currentAssignment, rollCall: state.change?.id ?? null };
+  return { ...server, report: { ...report, currentAssignment } };
 }

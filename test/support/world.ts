@@ -69,7 +69,7 @@ export function empty(changes: Partial<Spec> = {}): ClusterSnapshot {
       writeGapMs: null,
       grants: [],
       acceptedAtMs: null,
-      obeyingSinceMs: null,
+      primaryTaskSinceMs: null,
       streamingSinceMs: {},
       lateSinceMs: {},
       volumesRemoved: [],

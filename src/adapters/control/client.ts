@@ -4,7 +4,6 @@
  * parallel, so that sequential timeouts do not delay a failover. The original request stays open in
  * case the leader is just slow.
  */
-import { createHash } from 'node:crypto';
 import { OperatingError, errorMessage } from '../../core/base/errors';
 import {
   HEARTBEAT_RESPONSE_MAX_AGE_MS,
@@ -23,6 +22,7 @@ import {
 } from './operator-directory';
 import { SignedHttpClient, type SignedRequestOptions, type SignedResponse } from './signed-client';
 import { type SigningKeys } from './signing';
+import { assignmentDigest, decodeHeartbeatResponse, encodeReport } from './codec';
 
 export interface ControlResponse extends HeartbeatResponse {
   /** Identifies the assignment in watch requests, so that the leader can detect a change. */
@@ -95,10 +95,10 @@ export class ControlClient implements ControlClientPort {
   async sendHeartbeat(report: Report): Promise<ControlResponse> {
     const body = await this.#requestLeader({
       path: HEARTBEAT_PATH,
-      body: JSON.stringify(report),
+      body: JSON.stringify(encodeReport(report)),
       timeoutMs: this.#timeouts.totalMs,
     });
-    return withDigest(JSON.parse(body) as HeartbeatResponse);
+    return toControlResponse(JSON.parse(body));
   }
 
   async watch(
@@ -120,9 +120,8 @@ export class ControlClient implements ControlClientPort {
       signal,
     });
     if (answer.status === OK) {
-      const response = JSON.parse(answer.body) as
-        HeartbeatResponse | Readonly<Record<string, never>>;
-      return 'assignment' in response ? withDigest(response as HeartbeatResponse) : null;
+      const response = JSON.parse(answer.body) as object;
+      return 'assignment' in response ? toControlResponse(response) : null;
     }
     this.#forget(leader);
     throw responseError(leader, answer);
@@ -223,9 +222,9 @@ export class ControlClient implements ControlClientPort {
   }
 }
 
-function withDigest(answer: HeartbeatResponse): ControlResponse {
-  const text = JSON.stringify(answer.assignment);
-  return { ...answer, digest: createHash('sha256').update(text).digest('hex') };
+function toControlResponse(sent: unknown): ControlResponse {
+  const response = decodeHeartbeatResponse(sent);
+  return { ...response, digest: assignmentDigest(response.assignment) };
 }
 
 async function firstSuccessful(answers: readonly Promise<string>[]): Promise<string> {

@@ -23,6 +23,7 @@ import {
 import { dispatchRequest, isLocalRoute, type ApiRoute } from './routes';
 import { type SigningKeys } from './signing';
 import { createSignedServer, type AuthenticatedRequest } from './signed-server';
+import { decodeReport, encodeHeartbeatResponse } from './codec';
 
 /**
  * The identity used in place of a cluster name when one operator forwards a CLI request to another.
@@ -94,10 +95,10 @@ function handleReport(
   ports: ControlServerPorts,
   { cluster, body }: AuthenticatedRequest,
 ): JsonResponse {
-  const report = parseJsonBody(body) as Report;
+  const report = decodeReport(parseJsonBody(body));
   requireSameCluster(cluster, report);
   const answer = ports.onReport(report);
-  return jsonResponse(answer, 'notLeader' in answer ? NOT_LEADER : 200);
+  return jsonResponse(encodeHeartbeatResponse(answer), 'notLeader' in answer ? NOT_LEADER : 200);
 }
 
 async function handleWatch(
@@ -115,7 +116,7 @@ async function handleWatch(
     { server, digest, ...(bootId === undefined ? {} : { bootId }) },
     ended,
   );
-  return jsonResponse(answer ?? {});
+  return jsonResponse(encodeHeartbeatResponse(answer) ?? {});
 }
 
 /** Prevents a request signed with one cluster's key from accessing another cluster. */

@@ -40,7 +40,7 @@ const isOnLostNode = ({ report, nodeId }: ServerView, { swarm }: ClusterView): b
 
 const hasStopped = (server: ServerView, view: ClusterView): boolean =>
   isOnLostNode(server, view) ||
-  (server.report?.obeys?.task === 'stop' && server.report.postgres.state === 'stopped');
+  (server.report?.currentAssignment?.task === 'stop' && server.report.postgres.state === 'stopped');
 
 export async function stopCluster(
   ports: CliPorts,

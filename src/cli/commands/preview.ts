@@ -130,6 +130,6 @@ export async function waitForPreview(
 
 function findReadyPreview({ state, servers }: ClusterView): ScratchRestoreProgress | null {
   const begun = state.rehearsal?.begun ?? null;
-  const work = servers.find(({ name }) => name === begun?.server)?.report?.rehearsal ?? null;
+  const work = servers.find(({ name }) => name === begun?.server)?.report?.scratchRestore ?? null;
   return work?.id === begun?.order.id && work?.state === 'ready' ? work : null;
 }

@@ -12,7 +12,6 @@ import { gunzipSync } from 'node:zlib';
 import { createTimeoutSignal } from '../../adapters/timeout';
 import { errorMessage, OperatingError } from '../../core/base/errors';
 import { type HistoryEntry } from '../../core/reconcile/history';
-import { type DecisionRecording } from '../../core/reconcile/leader-memory/recording';
 import { OPERATOR_SOCKET } from '../../core/base/names';
 import { type ClusterStatusResponse } from '../../operator/operator';
 import { type WebUiAccess } from '../../operator/page';
@@ -22,6 +21,7 @@ import { type TestResult } from '../../operator/notifications/notifier';
 import { type OverlayFault } from '../../core/reporting/doctor/overlay-faults';
 import { type ServerActivity } from '../../core/model/protocol';
 import { type Reason } from '../../core/base/reasons';
+import { decodeObservation } from '../../adapters/control/codec';
 
 /**
  * Timeout for operator requests. A response normally arrives within milliseconds if there is an
@@ -42,15 +42,17 @@ export function createOperatorClient(tunnel: Tunnel): OperatorClient {
     existsSync(OPERATOR_SOCKET) ? Promise.resolve(connect(OPERATOR_SOCKET)) : tunnel(SOCAT);
   const get = async (path: string): Promise<unknown> => getJson(await dial(), path);
   return {
-    cluster: async (name) =>
-      (await get(`/v1/clusters/${encodeURIComponent(name)}`)) as ClusterStatusResponse,
+    cluster: async (name) => {
+      const sent = (await get(`/v1/clusters/${encodeURIComponent(name)}`)) as ClusterStatusResponse;
+      return { ...sent, observation: decodeObservation(sent.observation) };
+    },
     history: async (name, since) =>
       (await get(
         `/v1/clusters/${encodeURIComponent(name)}/history/${encodeURIComponent(since ?? 'ever')}`,
       )) as readonly HistoryEntry[],
     recordings: async (name) => {
       const packed = await get(`/v1/clusters/${encodeURIComponent(name)}/recordings`);
-      return (packed as readonly string[]).map(decodeRecording);
+      return (packed as readonly string[]).map(unpackRecording);
     },
     credentials: async (name, role) => {
       const path = `/v1/clusters/${encodeURIComponent(name)}/credentials`;
@@ -85,8 +87,8 @@ export function createOperatorClient(tunnel: Tunnel): OperatorClient {
   };
 }
 
-const decodeRecording = (packed: string): DecisionRecording =>
-  JSON.parse(gunzipSync(Buffer.from(packed, 'base64')).toString()) as DecisionRecording;
+const unpackRecording = (packed: string): unknown =>
+  JSON.parse(gunzipSync(Buffer.from(packed, 'base64')).toString());
 
 /** Returns null if the operator is too old to have the route. */
 async function getIfKnown<Answer>(

@@ -4,11 +4,11 @@
  */
 import { type Docker } from '../../adapters/swarm/docker';
 import { CONTROL_NETWORK, INSTANCE_PORT } from '../../core/base/names';
-import { type Report } from '../../core/model/protocol';
 import { type DirectReport } from '../ports';
 import { errorMessage } from '../../core/base/errors';
 import { getJson } from './client';
 import { type DockerExec } from './docker-exec';
+import { decodeReport } from '../../adapters/control/codec';
 
 interface ContainerResponse {
   readonly NetworkSettings: {
@@ -48,7 +48,7 @@ export async function collectDirectReports(
         ...['socat', '-'],
         `TCP:${address}:${INSTANCE_PORT},connect-timeout=2`,
       ]);
-      return { service, report: (await getJson(tunnel, '/status')) as Report };
+      return { service, report: decodeReport(await getJson(tunnel, '/status')) };
     } catch (error) {
       return { service, problem: errorMessage(error) };
     }

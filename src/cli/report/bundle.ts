@@ -17,6 +17,7 @@ import { version } from '../../adapters/version';
 import { hideApplicationData, hideApplicationDataInLog } from './application-data';
 import { redactText, redactValue } from './redact';
 import { type TarFile } from './tar';
+import { encodeObservation } from '../../adapters/control/codec';
 
 interface BundleEntry {
   readonly path: string;
@@ -124,7 +125,9 @@ async function listBundleEntries(
     bundleEntry('events.json', async () =>
       filter((await loadEventHistory(ports, cluster, null)).entries),
     ),
-    bundleEntry('observation.json', async () => (await known()).situation.observation),
+    bundleEntry('observation.json', async () =>
+      encodeObservation((await known()).situation.observation),
+    ),
     bundleEntry('activity.json', async () =>
       (await known()).view.servers.map(({ name, report }) => ({
         server: name,

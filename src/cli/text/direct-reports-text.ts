@@ -19,11 +19,11 @@ export const formatDirectReports = (reports: readonly DirectReport[]): string =>
 
 function toRow(direct: DirectReport): readonly string[] {
   if (!('report' in direct)) return [direct.service, 'not responding', '-', '-', '-', '-'];
-  const { postgres, problem, obeys } = direct.report;
+  const { postgres, problem, currentAssignment } = direct.report;
   return [
     direct.service,
     problem === null ? postgres.state : `${postgres.state}: ${problem.message}`,
-    String(obeys?.term ?? '-'),
+    String(currentAssignment?.term ?? '-'),
     ...describePosition(postgres),
   ];
 }

@@ -98,7 +98,7 @@ function describeAbortedRestore(
   server: ServerView,
   view: ClusterView,
 ): string | null {
-  const work = server.report?.rehearsal;
+  const work = server.report?.scratchRestore;
   if (work?.id !== begun.order.id) {
     return isDown(server) ? `PostgreSQL is not running on ${server.name}` : null;
   }

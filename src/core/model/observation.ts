@@ -37,7 +37,7 @@ export interface ClusterObservation {
    */
   readonly acceptedAtMs: number | null;
   /** When the primary acknowledged its assignment. Null if it reports a different assignment. */
-  readonly obeyingSinceMs: number | null;
+  readonly primaryTaskSinceMs: number | null;
   /**
    * The start of each standby's current period of uninterrupted streaming, as observed by this
    * operator.

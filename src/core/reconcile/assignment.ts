@@ -165,8 +165,8 @@ function assignmentFromRecord(view: ClusterView, server: ServerView): Assignment
     ...nodeNamesField(view, server),
     others: spec.servers.map(({ name }) => name).filter((name) => name !== server.name),
     backup: backupOrder(view, server),
-    rehearsal: scratchRestoreOrder(view, server),
-    prospect: state.restore?.server === server.name ? state.restore.wanted : null,
+    scratchRestore: scratchRestoreOrder(view, server),
+    plannedRestore: state.restore?.server === server.name ? state.restore.wanted : null,
     ...buildReplacementVolume(state, server.name),
     load: loadOrder(view, server),
     ...(state.fileLoads === undefined ? {} : { fileLoads: state.fileLoads.map(({ id }) => id) }),
@@ -222,7 +222,7 @@ function scratchRestoreOrder(
   const { name, lastReport, asPrimary, asStandby } = server;
   const begun = state.rehearsal?.begun;
   if (begun?.server !== name || hasHigherPriorityWork(state, name)) return null;
-  const isUnderWay = lastReport?.rehearsal?.id === begun.order.id;
+  const isUnderWay = lastReport?.scratchRestore?.id === begun.order.id;
   return isUnderWay || (asPrimary ?? asStandby) !== null ? begun.order : null;
 }
 

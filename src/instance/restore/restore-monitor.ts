@@ -127,10 +127,11 @@ export class RestoreMonitor implements Worker {
     this.#recalled = options.recall.begin();
   }
 
-  report(): Pick<Report, 'prospect' | 'prospectProgress' | 'restored'> {
-    const progress = this.#checkProgress === null ? {} : { prospectProgress: this.#checkProgress };
+  report(): Pick<Report, 'restoreFeasibility' | 'restoreCheckProgress' | 'restored'> {
+    const progress =
+      this.#checkProgress === null ? {} : { restoreCheckProgress: this.#checkProgress };
     return {
-      prospect: this.#feasibility,
+      restoreFeasibility: this.#feasibility,
       ...progress,
       restored: this.#refusal ?? this.#restored(),
     };
@@ -170,14 +171,14 @@ export class RestoreMonitor implements Worker {
   }
 
   follow({
-    prospect,
+    plannedRestore,
     task,
     replacementVolume,
-  }: Pick<Assignment, 'prospect' | 'task' | 'replacementVolume'>): void {
+  }: Pick<Assignment, 'plannedRestore' | 'task' | 'replacementVolume'>): void {
     this.#offerArchive(replacementVolume !== undefined);
-    this.#requestFeasibilityCheck(prospect);
+    this.#requestFeasibilityCheck(plannedRestore);
     if (task.kind !== 'restored' || task.order.id !== this.#refusal?.id) this.#refusal = null;
-    const isRestoring = prospect !== null || task.kind === 'restored';
+    const isRestoring = plannedRestore !== null || task.kind === 'restored';
     // The server also stops or waits between the steps of a restore.
     if (isRestoring || !this.#needsCleanup || !['primary', 'standby', 'idle'].includes(task.kind)) {
       this.#needsCleanup ||= isRestoring;

@@ -111,10 +111,10 @@ export class ScratchRestoreRunner {
     this.#walSwitcher = walSwitcher;
   }
 
-  report(): Pick<Report, 'rehearsal'> {
+  report(): Pick<Report, 'scratchRestore'> {
     const progress = this.#progress;
     const isDumping = progress?.state === 'ready' && this.#open?.isDumping === true;
-    return { rehearsal: isDumping ? { ...progress, isDumping } : progress };
+    return { scratchRestore: isDumping ? { ...progress, isDumping } : progress };
   }
 
   requirePreview(id: string): OpenPreview {

@@ -1,5 +1,4 @@
 /** Responds to a cluster's instance managers with their assignments and the primary's lease. */
-import { createHash } from 'node:crypto';
 import { type AssignmentPollRequest } from '../../adapters/control/server';
 import { type Log } from '../../adapters/log';
 import { archivePauseRemainingMs } from '../../core/backups/archive/pause';
@@ -16,6 +15,7 @@ import { AssignmentWatchers } from './watchers';
 import { selectProgressMarkersToSend } from '../../core/availability/outdated-state/ledger';
 import { describeStoredOffSite } from '../../core/backups/off-site/status';
 import { hasOnlyNewMeasurements } from '../../core/reconcile/leader-memory/reports';
+import { assignmentDigest } from '../../adapters/control/codec';
 
 export interface HeartbeatHandlerPorts {
   readonly cluster: string;
@@ -69,7 +69,8 @@ export class HeartbeatHandler {
     const report = this.#ports.memory.current.reports.newest[server]?.report;
     if (view === null || assignment === null || report === undefined) return null;
     if (report.bootId !== bootId) return null;
-    if (report.obeys?.task === 'primary' && assignment.task.kind === 'primary') return null;
+    if (report.currentAssignment?.task === 'primary' && assignment.task.kind === 'primary')
+      {return null;}
     if (assignmentDigest(assignment) === digest) return null;
     return this.#buildResponse(view, assignment, this.#lease(view, report, assignment));
   }
@@ -199,7 +200,3 @@ export class HeartbeatHandler {
     this.#watchers.release();
   }
 }
-
-/** Hashes an assignment. The operator and the instance manager must hash the same JSON text. */
-export const assignmentDigest = (assignment: Assignment): string =>
-  createHash('sha256').update(JSON.stringify(assignment)).digest('hex');

@@ -10,13 +10,14 @@ import { type ClusterCacheEvent } from '../../core/reconcile/leader-memory/event
 import { type ClusterCacheState } from '../../core/reconcile/leader-memory/memory';
 import { type DecisionRecording } from '../../core/reconcile/leader-memory/recording';
 import { type ClusterSnapshot } from '../../core/model/situation';
+import { encodeRecording } from '../../adapters/control/codec';
 
 /** Limits the size of a recording if the cluster takes a long time to settle. */
 const MAX_ENTRIES = 1000;
 const RECORDINGS_MAX = 60;
 
 const pack = async (recording: DecisionRecording): Promise<Buffer> =>
-  await promisify(gzip)(JSON.stringify(recording));
+  await promisify(gzip)(JSON.stringify(encodeRecording(recording)));
 
 export class DecisionRecorder {
   #from: ClusterCacheState | null = null;

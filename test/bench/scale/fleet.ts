@@ -27,7 +27,7 @@ function server(
     ...{ control, log, identity: first },
     report: () => (report = { ...report, sequence: report.sequence + 1 }),
     accept: (answer) => {
-      report = { ...report, obeys: obeyed(answer) };
+      report = { ...report, currentAssignment: obeyed(answer) };
       if (!hasContact) onContact();
       hasContact = true;
       return answer.assignment.reportEveryMs;
@@ -35,7 +35,7 @@ function server(
   });
 }
 
-const obeyed = ({ assignment }: ControlResponse): Report['obeys'] => ({
+const obeyed = ({ assignment }: ControlResponse): Report['currentAssignment'] => ({
   ...{ leaderEpoch: assignment.leaderEpoch, term: assignment.term, task: assignment.task.kind },
   contract: assignment.task.kind === 'primary' ? assignment.task.contract : null,
   rollCall: assignment.rollCall,

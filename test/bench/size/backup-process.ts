@@ -95,7 +95,7 @@ async function startManager(cluster: string, bucket: Bucket) {
   });
   await instance.start();
   leader.assign('pg1', { kind: 'wait', because: 'benchmark' });
-  await leader.until('pg1', ({ obeys }) => obeys?.task === 'wait');
+  await leader.until('pg1', ({ currentAssignment }) => currentAssignment?.task === 'wait');
   return { leader, instance };
 }
 
@@ -138,14 +138,15 @@ async function unpack({ leader, instance }: Manager, id: string): Promise<number
   const { target } = buildBootstrapRestoreConfig({ volume: 'own', target: { immediate: true } });
   const seconds = await timed(async () => {
     leader.assign('pg1', primaryWith(), {
-      prospect: { id, target, backup: id, by: 'benchmark', at: '' },
+      plannedRestore: { id, target, backup: id, by: 'benchmark', at: '' },
     });
     const { report } = await leader.until(
       'pg1',
-      ({ prospect }) => prospect?.id === id,
+      ({ restoreFeasibility: feasibility }) => feasibility?.id === id,
       PATIENCE_MS,
     );
-    if (report.prospect?.isPossible !== true) throw new Error(report.prospect?.words);
+    if (report.restoreFeasibility?.isPossible !== true)
+      {throw new Error(report.restoreFeasibility?.words);}
   });
   leader.assign('pg1', primaryWith());
   while (existsSync(join(instance.volume, 'pgdata.unpacked'))) await pause(100);
@@ -179,7 +180,7 @@ async function measurePeaks(source: Manager, id: string): Promise<void> {
   );
   await measurePeak(source, 'backup', () => backUp(source, id, true));
   await measurePeak(source, 'off-site drill', async () => {
-    const rehearsal = {
+    const scratchRestore = {
       id,
       kind: 'drill',
       target: DRILL_RECOVERY_TARGET,
@@ -187,13 +188,14 @@ async function measurePeaks(source: Manager, id: string): Promise<void> {
       query: null,
       isRemote: true,
     } as const;
-    leader.assign('pg1', primaryWith(), { rehearsal, copiesOffSite: true });
+    leader.assign('pg1', primaryWith(), { scratchRestore, copiesOffSite: true });
     const { report } = await leader.until(
       'pg1',
-      (each) => each.rehearsal?.state === 'ended',
+      (each) => each.scratchRestore?.state === 'ended',
       PATIENCE_MS,
     );
-    if (report.rehearsal?.outcome?.problem !== null) throw new Error(report.rehearsal?.words);
+    if (report.scratchRestore?.outcome?.problem !== null)
+      {throw new Error(report.scratchRestore?.words);}
   });
 }
 

@@ -10,7 +10,7 @@ import { type Spec } from '../../../src/core/model/spec/spec';
 import { type ClusterState } from '../../../src/core/model/state';
 import { running } from '../../support/cli-ports';
 import { specsRead } from '../spec';
-import { recordsFile, storeOn, type Configs, type StoredRecords } from './records';
+import { encodeSnapshot, recordsFile, storeOn, type Configs } from './records';
 
 const at = '2026-01-01T00:05:00.000Z';
 const FAILED_BACKUP = {
@@ -384,7 +384,7 @@ async function main(version: string): Promise<void> {
   for (const [name, fields] of Object.entries(STATES)) {
     await write(stateRecordName(name), { ...clusters[0]!.state, ...fields });
   }
-  const text = JSON.stringify({ configs, values, clusters } satisfies StoredRecords);
+  const text = JSON.stringify({ configs, values, clusters: clusters.map(encodeSnapshot) });
   writeFileSync(
     recordsFile(version),
     await format(text, { ...(await resolveConfig(__filename)), parser: 'json' }),

@@ -6,6 +6,7 @@ import { createSwarmStore } from '../../../src/adapters/swarm/store';
 import { type Store } from '../../../src/core/model/ports';
 import { type ClusterSnapshot } from '../../../src/core/model/situation';
 import { recordFolder } from '../recorded';
+import { encodeObservation, decodeObservation } from '../../../src/adapters/control/codec';
 
 /** Specs of Swarm configs, by name. */
 export type Configs = Record<string, { readonly Name: string }>;
@@ -20,8 +21,20 @@ export interface StoredRecords {
 
 export const recordsFile = (version: string): string => join(recordFolder(version), 'records.json');
 
-export const storedRecords = (version: string): StoredRecords =>
-  JSON.parse(readFileSync(recordsFile(version), 'utf8')) as StoredRecords;
+export function storedRecords(version: string): StoredRecords {
+  const stored = JSON.parse(readFileSync(recordsFile(version), 'utf8')) as StoredRecords;
+  return { ...stored, clusters: stored.clusters.map(decodeSnapshot) };
+}
+
+export const encodeSnapshot = (snapshot: ClusterSnapshot): unknown => ({
+  ...snapshot,
+  observation: encodeObservation(snapshot.observation),
+});
+
+export const decodeSnapshot = (stored: ClusterSnapshot): ClusterSnapshot => ({
+  ...stored,
+  observation: decodeObservation(stored.observation),
+});
 
 /** Creates the real store on a fake Docker API that can only create and read the given configs. */
 export function storeOn(configs: Configs): Store {

@@ -18,6 +18,7 @@ import {
   type Report,
   type AssignedTask,
 } from '../../../src/core/model/protocol';
+import { decodeReport, encodeAssignment } from '../../../src/adapters/control/codec';
 
 export interface TimedReport {
   readonly report: Report;
@@ -71,11 +72,11 @@ export class FakeLeader {
       rollCall: null,
       others: [],
       backup: null,
-      rehearsal: null,
-      prospect: null,
+      scratchRestore: null,
+      plannedRestore: null,
       ...options,
     };
-    this.#assignments.set(server, JSON.stringify(assignment));
+    this.#assignments.set(server, JSON.stringify(encodeAssignment(assignment)));
     this.#notify();
   }
 
@@ -121,7 +122,8 @@ export class FakeLeader {
     this.assign(primary, { kind: 'stop', because: 'test' });
     const { report } = await this.until(
       primary,
-      ({ postgres, obeys }) => postgres.state === 'stopped' && obeys?.task === 'stop',
+      ({ postgres, currentAssignment }) =>
+        postgres.state === 'stopped' && currentAssignment?.task === 'stop',
       timeoutMs,
     );
     const control = report.postgres.state === 'stopped' ? report.postgres.control : null;
@@ -176,7 +178,7 @@ export class FakeLeader {
   }
 
   #beat(body: string): string | null {
-    const report = JSON.parse(body) as Report;
+    const report = decodeReport(JSON.parse(body));
     this.history.push({ report, atMs: performance.now() });
     this.#notify();
     const assignment = this.#assignments.get(report.server);

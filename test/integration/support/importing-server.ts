@@ -52,7 +52,10 @@ export class ImportingServer {
 
   async beginCopy(uri: string, changes: Partial<ImportSpec> = {}): Promise<void> {
     this.leader.assign(this.name, { kind: 'wait', because: 'test' });
-    await this.leader.until(this.name, ({ obeys, problem }) => obeys?.task === 'wait' && !problem);
+    await this.leader.until(
+      this.name,
+      ({ currentAssignment, problem }) => currentAssignment?.task === 'wait' && !problem,
+    );
     writeFileSync(join(this.instance.home, 'secrets/import'), `${uri}\n`);
     this.#attempts += 1;
     const spec = { secret: `source-${this.#attempts}`, follow: false, jobs: 2, ...changes };

@@ -122,7 +122,8 @@ export class LocalCluster<Name extends string> {
     this.leader.assign(name, { kind: 'stop', because: 'test' });
     await this.until(
       name,
-      ({ postgres, obeys }) => postgres.state === 'stopped' && obeys?.task === 'stop',
+      ({ postgres, currentAssignment }) =>
+        postgres.state === 'stopped' && currentAssignment?.task === 'stop',
     );
   }
 

@@ -109,14 +109,17 @@ export class RestoringServer {
 
   /** Asks the primary whether a recovery target is reachable, without changing any data. */
   async ask(order: InPlaceRestoreRequest): Promise<RestoreFeasibility> {
-    const told = { settings: this.#settings, prospect: order };
-    const { task } = this.leader.last('pg1')?.obeys ?? {};
+    const told = { settings: this.#settings, plannedRestore: order };
+    const { task } = this.leader.last('pg1')?.currentAssignment ?? {};
     if (task === 'restored') {
       throw new Error('cannot check a recovery target while a restore is assigned');
     }
     this.leader.assign('pg1', primaryWith(), told);
-    const { report } = await this.leader.until('pg1', ({ prospect }) => prospect?.id === order.id);
-    return report.prospect!;
+    const { report } = await this.leader.until(
+      'pg1',
+      ({ restoreFeasibility: feasibility }) => feasibility?.id === order.id,
+    );
+    return report.restoreFeasibility!;
   }
 
   /** Restores in place and waits until recovery reaches the target or ends. */

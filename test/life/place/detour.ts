@@ -7,8 +7,8 @@ import {
   type NotLeaderResponse,
   type Report,
 } from '../../../src/core/model/protocol';
-import { assignmentDigest } from '../../../src/operator/cluster/heartbeat-handler';
 import { type Operator } from '../../../src/operator/operator';
+import { assignmentDigest } from '../../../src/adapters/control/codec';
 
 type Question = Parameters<Operator['waitForChange']>[1];
 

@@ -64,7 +64,7 @@ export class MaxLag implements Checker {
 
 function reportedLsn({ situation }: Decided, { primary, term }: ClusterState): number {
   const report = situation.observation.reports[primary ?? '']?.report;
-  return report?.postgres.state === 'primary' && report.obeys?.term === term
+  return report?.postgres.state === 'primary' && report.currentAssignment?.term === term
     ? Number(lsnToBytes(report.postgres.lsn))
     : 0;
 }

@@ -44,12 +44,14 @@ export const withPostgres = (
     postgres: { ...reportOf(situation, server).postgres, ...changes } as Report['postgres'],
   });
 
-export const withObeys = (
+export const withCurrentAssignment = (
   situation: ClusterSnapshot,
   server: string,
-  changes: Partial<NonNullable<Report['obeys']>>,
+  changes: Partial<NonNullable<Report['currentAssignment']>>,
 ): ClusterSnapshot =>
-  withReport(situation, server, { obeys: { ...reportOf(situation, server).obeys!, ...changes } });
+  withReport(situation, server, {
+    currentAssignment: { ...reportOf(situation, server).currentAssignment!, ...changes },
+  });
 
 /** Returns the record that the first acting rule writes. */
 export function nextRecord(
@@ -87,7 +89,7 @@ export function elect(
     if (state?.primary !== 'pg1') return state?.primary ?? null;
     situation = { ...situation, state };
     for (const name of Object.keys(answers)) {
-      situation = withObeys(situation, name, { rollCall: state.change!.id });
+      situation = withCurrentAssignment(situation, name, { rollCall: state.change!.id });
     }
   }
 }

@@ -23,7 +23,7 @@ import {
   nextRecord,
   reportOf,
   viewOf,
-  withObeys,
+  withCurrentAssignment,
   withPostgres,
 } from './cluster';
 import { memoize, subsetsOf, toggled, type Model } from './search';
@@ -45,10 +45,14 @@ function snapshotOf(
   { record, applied, silent, detached }: ElectionState,
 ): ClusterSnapshot {
   const { standbys } = reportOf(base, 'pg1').postgres as PrimaryReport;
-  let situation = withPostgres(withObeys(base, 'pg1', { contract: applied.contract }), 'pg1', {
-    syncNames: renderSynchronousStandbyNames(applied.sync),
-    standbys: standbys.filter(({ server }) => !detached.includes(server)),
-  });
+  let situation = withPostgres(
+    withCurrentAssignment(base, 'pg1', { contract: applied.contract }),
+    'pg1',
+    {
+      syncNames: renderSynchronousStandbyNames(applied.sync),
+      standbys: standbys.filter(({ server }) => !detached.includes(server)),
+    },
+  );
   for (const name of detached) situation = withPostgres(situation, name, { receiver: null });
   for (const name of silent) situation = withReport(situation, name, null);
   return withState(situation, { ...record, lastChange: null });

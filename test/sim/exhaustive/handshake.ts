@@ -11,7 +11,7 @@ import { leaseContractRules } from '../../../src/core/reconcile/rules/contract';
 import { type ClusterSnapshot } from '../../../src/core/model/situation';
 import { type ClusterState } from '../../../src/core/model/state';
 import { withReport, withSpec, withState } from '../../support/world';
-import { changesOf, clusterOf, nextRecord, viewOf, withObeys } from './cluster';
+import { changesOf, clusterOf, nextRecord, viewOf, withCurrentAssignment } from './cluster';
 import { memoize, toggled, type Model } from './search';
 
 interface Message {
@@ -42,7 +42,8 @@ function snapshotOf(
     ...base.record.spec.failover,
     mode: isManual ? 'manual' : 'automatic',
   } as const;
-  const heard = seen === null ? withReport(base, 'pg1', null) : withObeys(base, 'pg1', seen);
+  const heard =
+    seen === null ? withReport(base, 'pg1', null) : withCurrentAssignment(base, 'pg1', seen);
   return silent.reduce(
     (each, name) => withReport(each, name, null),
     withSpec(withState(heard, record), { failover }),

@@ -9,7 +9,7 @@ import { failoverRules } from '../../../src/core/reconcile/rules/failover';
 import { type ClusterSnapshot } from '../../../src/core/model/situation';
 import { type ClusterState } from '../../../src/core/model/state';
 import { withReport, withState } from '../../support/world';
-import { changesOf, clusterOf, nextRecord, withObeys, withPostgres } from './cluster';
+import { changesOf, clusterOf, nextRecord, withCurrentAssignment, withPostgres } from './cluster';
 import { memoize, type Model } from './search';
 
 interface Peer {
@@ -35,7 +35,7 @@ function snapshotOf(base: ClusterSnapshot, leader: Leader): ClusterSnapshot {
     (situation, peer, index) => {
       const name = `pg${index + 2}`;
       if (peer === null) return withReport(situation, name, null);
-      const answered = withObeys(situation, name, {
+      const answered = withCurrentAssignment(situation, name, {
         rollCall: peer.hasPromised ? null : peer.rollCall,
       });
       return withReport(withPostgres(answered, name, { receiver: null }), name, {

@@ -237,7 +237,7 @@ export class Container {
   #observed(control: ControlClient): ConstructorParameters<typeof Instance>[0]['control'] {
     return {
       sendHeartbeat: (report) => {
-        this.#isTold = report.obeys !== null;
+        this.#isTold = report.currentAssignment !== null;
         this.#options.onReport(report);
         return control.sendHeartbeat(report);
       },

@@ -5,7 +5,7 @@ import { elapsedMs } from '../../../src/adapters/clock';
 import { type Log } from '../../../src/adapters/log';
 import { OPERATOR_PORT } from '../../../src/core/base/names';
 import { type Clock, type Store, type Swarm } from '../../../src/core/model/ports';
-import { ASSIGNMENT_POLL_TIMEOUT_MS, type Report } from '../../../src/core/model/protocol';
+import { ASSIGNMENT_POLL_TIMEOUT_MS } from '../../../src/core/model/protocol';
 import { LeaderElection } from '../../../src/operator/leadership';
 import { Operator } from '../../../src/operator/operator';
 import { type SimProcess } from '../kernel/process';
@@ -13,6 +13,7 @@ import { type Exchange } from './exchange';
 import { type Raft } from './raft';
 import { OverlayMonitor } from '../../../src/operator/overlay-monitor';
 import { type OverlayTransport } from './overlay';
+import { decodeReport, encodeHeartbeatResponse } from '../../../src/adapters/control/codec';
 
 export interface OperatorOptions {
   readonly process: SimProcess;
@@ -97,9 +98,9 @@ async function leave(
 }
 
 function beat(operator: Operator, body: string): Promise<SignedResponse> {
-  const answer = operator.report(JSON.parse(body) as Report);
+  const answer = operator.report(decodeReport(JSON.parse(body)));
   const status = 'notLeader' in answer ? NOT_LEADER : OK;
-  return Promise.resolve({ status, body: JSON.stringify(answer) });
+  return Promise.resolve({ status, body: JSON.stringify(encodeHeartbeatResponse(answer)) });
 }
 
 /** Mirrors the watch handler in `adapters/control/server`. */
@@ -120,7 +121,7 @@ async function watch(
   const signal = AbortSignal.any([gone, ended.signal]);
   const news = await operator.waitForChange(cluster ?? '', request, signal);
   clearTimeout(timer);
-  return { status: OK, body: JSON.stringify(news ?? {}) };
+  return { status: OK, body: JSON.stringify(encodeHeartbeatResponse(news) ?? {}) };
 }
 
 function storeOf(raft: Raft, process: SimProcess): Store {

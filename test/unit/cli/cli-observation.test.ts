@@ -14,7 +14,7 @@ const observedAt = (atMs: number): Required<ClusterObservation> => ({
     phaseProgressedAtMs: atMs,
     requestSinceMs: atMs,
     acceptedAtMs: atMs,
-    obeyingSinceMs: atMs,
+    primaryTaskSinceMs: atMs,
   },
   writeGapMs: 700,
   primaryPosition: { term: 1, lsn: '0/1' },

@@ -495,7 +495,7 @@ describe('commands', () => {
       },
     }));
     const shown = withReport(pair, 'pg2', {
-      rehearsal: { id: 'r1', state: 'ready', words, outcome: null },
+      scratchRestore: { id: 'r1', state: 'ready', words, outcome: null },
     });
 
     it('requests a preview, waits and explains how to connect', async () => {

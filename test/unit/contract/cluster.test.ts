@@ -8,6 +8,7 @@ import { recorded } from '../../contract/recorded';
 import { sentences, takenAway } from '../../contract/taken-away';
 import { portsOf, recordingOutput, world } from '../../support/cli-ports';
 import { PREVIOUS_RELEASE } from '../../support/releases';
+import { decodeSnapshot } from '../../contract/stored/records';
 
 const { version } = PREVIOUS_RELEASE;
 
@@ -21,7 +22,8 @@ const withoutWords = (status: unknown): unknown =>
 
 /** The CLI is newer than the operator until the operator has been upgraded. */
 describe(`a cluster and an operator of ${version}`, () => {
-  const { situation, status } = recorded('cluster');
+  const { situation: stored, status } = recorded('cluster');
+  const situation = decodeSnapshot(stored);
 
   const typed = async (line: string): Promise<string> => {
     const output = recordingOutput();

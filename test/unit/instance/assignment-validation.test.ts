@@ -27,8 +27,8 @@ const assignment = (changes: Partial<Assignment> = {}): Assignment => ({
   rollCall: null,
   others: [],
   backup: null,
-  rehearsal: null,
-  prospect: null,
+  scratchRestore: null,
+  plannedRestore: null,
   ...changes,
 });
 

@@ -32,7 +32,7 @@ const STREAMING = {
 const LAST_CALL: Assignment = {
   ...{ cluster: 'orders', server: 'pg2', leaderEpoch: 1, term: 1, task: STANDBY },
   ...{ settings: settingsWith(), ttlMs: 0, rollCall: '1.1', leaveUpstream: true, others: [] },
-  ...{ backup: null, rehearsal: null, prospect: null, reportEveryMs: 250 },
+  ...{ backup: null, scratchRestore: null, plannedRestore: null, reportEveryMs: 250 },
 };
 
 describe('an instance', () => {
@@ -133,6 +133,6 @@ describe('an instance', () => {
     });
     await instance.run();
     expect(received[0]?.postgres).to.deep.equal(stopped);
-    expect(received[0]?.obeys).to.include({ task: 'stop', rollCall: '1.1' });
+    expect(received[0]?.currentAssignment).to.include({ task: 'stop', rollCall: '1.1' });
   });
 });

@@ -28,10 +28,10 @@ function forcing(changes: Partial<ClusterState>): ClusterView {
     { generation: 1, at, reason: 'lost', harmless: 'exited', knownLsn: LSN },
   );
   const request = { to: 'pg2', at, by: 'ada', acceptsLoss: true, primaryIsDead: true };
-  const { obeys } = pair.observation.reports['pg2']!.report;
+  const { currentAssignment } = pair.observation.reports['pg2']!.report;
   const failed = withReport(pair, 'pg1', { postgres: stoppedReport('in production') });
   const situation = withReport(failed, 'pg2', {
-    obeys: { ...obeys!, task: 'stop', rollCall: electing.change!.id },
+    currentAssignment: { ...currentAssignment!, task: 'stop', rollCall: electing.change!.id },
     postgres: { ...stoppedReport('shut down', LSN, 2), manualTimeline: 2 } as Report['postgres'],
     walEndLsn: LSN,
   });

@@ -2,13 +2,11 @@ import { expect } from 'chai';
 import { createLogger } from 'winston';
 import { type Report } from '../../../src/core/model/protocol';
 import { type ClusterSnapshot } from '../../../src/core/model/situation';
-import {
-  assignmentDigest,
-  HeartbeatHandler,
-} from '../../../src/operator/cluster/heartbeat-handler';
+import { HeartbeatHandler } from '../../../src/operator/cluster/heartbeat-handler';
 import { ClusterObservationTracker } from '../../../src/operator/cluster/memory';
 import { DecisionRecorder } from '../../../src/operator/cluster/recorder';
 import { afterRecord, running, spec, withReport, withSpec } from '../../support/world';
+import { assignmentDigest } from '../../../src/adapters/control/codec';
 
 const TTL_MS = 5000;
 const pair = running({ failover: { ...spec().failover, mode: 'automatic', ttlMs: TTL_MS } });
@@ -49,10 +47,14 @@ function handedOver(): ClusterSnapshot {
   now = withReport(now, 'pg1', { checkpointedFor: now.state!.change!.id });
   now = afterRecord(now);
   const { id } = now.state!.change!;
-  const obeys = { ...reportOf(now, 'pg1').obeys!, task: 'stop' as const, rollCall: id };
+  const currentAssignment = {
+    ...reportOf(now, 'pg1').currentAssignment!,
+    task: 'stop' as const,
+    rollCall: id,
+  };
   const control = { clusterState: 'shut down', timeline: 1, endLsn: '0/3000000' };
   const stopped = { state: 'stopped', standbySignal: false, control } as never;
-  now = withReport(now, 'pg1', { obeys, postgres: stopped });
+  now = withReport(now, 'pg1', { currentAssignment, postgres: stopped });
   now = withReport(now, 'pg2', {
     postgres: {
       ...(reportOf(now, 'pg2').postgres as object),

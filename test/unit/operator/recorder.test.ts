@@ -14,6 +14,7 @@ import {
 } from '../../../src/core/reconcile/leader-memory/recording';
 import { DecisionRecorder } from '../../../src/operator/cluster/recorder';
 import { running, withSpec } from '../../support/world';
+import { decodeRecording } from '../../../src/adapters/control/codec';
 
 const pair = running();
 
@@ -45,7 +46,7 @@ class Leader {
 
   async recordings(): Promise<readonly DecisionRecording[]> {
     const packed = await this.recorder.recordings();
-    return packed.map((each) => JSON.parse(gunzipSync(each).toString()) as DecisionRecording);
+    return packed.map((each) => decodeRecording(JSON.parse(gunzipSync(each).toString())));
   }
 }
 

@@ -266,7 +266,7 @@ function checkRollCall(server: ServerView, { state, nowMs }: ClusterView): Promo
   const rollCall = state.change?.phase === 'electing' ? state.change.id : null;
   // A standby answers the roll call only after the lease extensions that it granted have expired.
   // It grants no further extensions afterwards.
-  if (rollCall !== null && report.obeys?.rollCall === rollCall) {
+  if (rollCall !== null && report.currentAssignment?.rollCall === rollCall) {
     return isStillStreaming(server, state)
       ? transientBlocker('the standby is still streaming from the old primary')
       : null;

@@ -117,11 +117,11 @@ export function restrictLeaseContract(view: ClusterView): LeaseContract | null {
  */
 export function isLeaseContractAcknowledged(view: ClusterView): boolean {
   const { state, primary } = view;
-  const obeys = primary?.report?.obeys;
+  const currentAssignment = primary?.report?.currentAssignment;
   return (
-    obeys?.term === state.term &&
-    obeys.leaderEpoch === state.leaderEpoch &&
-    isSameLeaseContract(obeys.contract, assignedLeaseContract(view)) &&
+    currentAssignment?.term === state.term &&
+    currentAssignment.leaderEpoch === state.leaderEpoch &&
+    isSameLeaseContract(currentAssignment.contract, assignedLeaseContract(view)) &&
     isSameLeaseContract(
       getContractHandshake(state).offer ?? state.contract,
       desiredLeaseContract(view),

@@ -29,11 +29,12 @@ export const getCurrentFencingQuorum = (view: ClusterView): FencingQuorum =>
  */
 export const getElectionFencingQuorum = (rollCall: string, view: ClusterView): FencingQuorum =>
   countFencingQuorum(view, (server) => {
-    const obeys = server.report?.obeys;
+    const currentAssignment = server.report?.currentAssignment;
     // A running standby answers only after its lease extensions have expired. A server that was
     // told to stop answers immediately, so its extensions must be checked separately.
     return (
-      obeys?.rollCall === rollCall && (obeys.task !== 'stop' || hasNoActivePromise(server, view))
+      currentAssignment?.rollCall === rollCall &&
+      (currentAssignment.task !== 'stop' || hasNoActivePromise(server, view))
     );
   });
 

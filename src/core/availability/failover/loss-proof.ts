@@ -48,7 +48,7 @@ function isSharedDataFinal(view: ClusterView): boolean {
   const report = primary?.report;
   if (report?.postgres.state !== 'stopped' || state.change === null) return false;
   return (
-    report.obeys?.rollCall === state.change.id &&
+    report.currentAssignment?.rollCall === state.change.id &&
     !allowsUnflushedCommits(spec, listCommitDefaults(view))
   );
 }
@@ -61,7 +61,11 @@ export function findDisprovedDataLoss(view: ClusterView): DataLoss | null {
   const { state, servers, spec } = view;
   const isDisproven = ({ server, term, measured }: DataLoss): boolean => {
     const report = servers.find(({ name }) => name === server)?.report;
-    return measured === null && report?.losslessTerm === term && (report.obeys?.term ?? 0) > term;
+    return (
+      measured === null &&
+      report?.losslessTerm === term &&
+      (report.currentAssignment?.term ?? 0) > term
+    );
   };
   const loss = state.losses.find((each) => each.isGivenUp !== true && isDisproven(each));
   // If commits can be acknowledged before they are flushed, the old primary's WAL cannot prove that

@@ -74,7 +74,7 @@ export const isUnpromoted = ({ state, primary }: ClusterView): boolean =>
   primary.report.postgres.standbySignal;
 
 export const hasAnsweredRollCall = ({ state: { change }, primary }: ClusterView): boolean =>
-  change !== null && primary?.report?.obeys?.rollCall === change.id;
+  change !== null && primary?.report?.currentAssignment?.rollCall === change.id;
 
 export const isPromotionOverdue = ({ state, nowMs, situation }: ClusterView): boolean =>
   state.change?.phase === 'promoting' &&
@@ -131,11 +131,11 @@ export function isStoppedCandidate(
 
 /** Returns the measured end of such a server's WAL, or null. */
 export function findStoppedCandidateEnd(server: ServerView, view: ClusterView): WalPosition | null {
-  const { postgres, obeys, walEndLsn } = server.report ?? {};
+  const { postgres, currentAssignment, walEndLsn } = server.report ?? {};
   if (postgres?.state !== 'stopped' || postgres.control === null || walEndLsn === undefined) {
     return null;
   }
-  const isHeld = obeys?.task === 'stop' && obeys.term === view.state.term;
+  const isHeld = currentAssignment?.task === 'stop' && currentAssignment.term === view.state.term;
   return isHeld && isStoppedCandidate(server, view)
     ? positionAt(postgres.control, walEndLsn)
     : null;

@@ -97,7 +97,7 @@ function isWaitingForDisk({ report }: ServerView): boolean {
  * the outage.
  */
 function detectFailedTakeover(view: ClusterView, { report }: ServerView): PrimaryFailure | null {
-  if (report?.obeys?.task !== 'take-over' || report.problem === null) return null;
+  if (report?.currentAssignment?.task !== 'take-over' || report.problem === null) return null;
   const sinceMs = view.situation.observation.phaseSinceMs ?? view.nowMs;
   if (
     view.nowMs - sinceMs < UNUSABLE_MAX_MS ||
@@ -135,8 +135,9 @@ const isRoleChangeUnderWay = (view: ClusterView): boolean =>
 
 /** Whether the primary has confirmed that it stopped in response to `pgswarm fence`. */
 function isFenceConfirmed({ primary, state }: ClusterView): boolean {
-  const { obeys, postgres } = primary?.report ?? {};
-  const hasStopInstruction = obeys?.task === 'stop' && state.fenced.includes(primary?.name ?? '');
+  const { currentAssignment, postgres } = primary?.report ?? {};
+  const hasStopInstruction =
+    currentAssignment?.task === 'stop' && state.fenced.includes(primary?.name ?? '');
   return hasStopInstruction && postgres?.state === 'stopped';
 }
 
@@ -234,8 +235,8 @@ function isEveryCandidateJustAnswering(view: ClusterView): boolean {
   );
 }
 
-const hasPrimaryTask = ({ term }: ClusterState, { obeys }: Report): boolean =>
-  obeys?.term === term && obeys.task === 'primary';
+const hasPrimaryTask = ({ term }: ClusterState, { currentAssignment }: Report): boolean =>
+  currentAssignment?.term === term && currentAssignment.task === 'primary';
 
 const isPlannedDowntime = (state: ClusterState, report: Report): boolean =>
   (state.change !== null && !hasPromotionFailed(state, report)) ||
@@ -268,8 +269,8 @@ function isBeingRestarted(
 
 /** Returns how long the primary has been unable to accept writes, minus `failover.delay`. */
 function downMs({ situation, nowMs, spec }: ClusterView): number {
-  const { acceptedAtMs, obeyingSinceMs } = situation.observation;
-  const sinceMs = Math.max(acceptedAtMs ?? 0, obeyingSinceMs ?? nowMs);
+  const { acceptedAtMs, primaryTaskSinceMs } = situation.observation;
+  const sinceMs = Math.max(acceptedAtMs ?? 0, primaryTaskSinceMs ?? nowMs);
   return nowMs - sinceMs - spec.failover.delayMs;
 }
 

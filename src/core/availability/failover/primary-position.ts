@@ -119,7 +119,7 @@ export function lastKnownPrimaryLsn(view: ClusterView): Lsn | null {
   const last = primary?.lastReport;
   // Ignore reports sent during an in-place restore, because the LSN of the restored data directory
   // is unrelated to that of the original.
-  const isOwn = last?.obeys?.term === state.term && last.restored === null;
+  const isOwn = last?.currentAssignment?.term === state.term && last.restored === null;
   const reportedLsn = isOwn ? reportedEndLsn(last.postgres) : null;
 
   const { change } = state;

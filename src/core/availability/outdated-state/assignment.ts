@@ -71,7 +71,7 @@ function holdAssignment(
 ): Assignment {
   return {
     ...assignment,
-    term: Math.max(assignment.term, lastReport?.obeys?.term ?? 0),
+    term: Math.max(assignment.term, lastReport?.currentAssignment?.term ?? 0),
     task: { kind: 'stop', because, isHeld: true },
     rollCall: 'rollback',
     others: [],

@@ -19,7 +19,7 @@ import { type DetectedRollback, type RecordTermHistory } from '../../model/types
 function highestKnownTerm({ lastReport }: ServerView): number {
   const lineage = lastReport?.ledger?.lineage;
   const stored = lineage === undefined ? 0 : latestTerm(lineage).term;
-  return Math.max(stored, lastReport?.obeys?.term ?? 0);
+  return Math.max(stored, lastReport?.currentAssignment?.term ?? 0);
 }
 
 /**
@@ -34,7 +34,7 @@ export function getRecordFreshness(
   // A major upgrade changes the system identifier but continues the term history, so the ledger of
   // a different system is still compared.
   const isSameSystem = lastReport.volume.tag.systemIdentifier === state.systemIdentifier;
-  if (isSameSystem && (lastReport.obeys?.term ?? 0) > state.term) return 'stale';
+  if (isSameSystem && (lastReport.currentAssignment?.term ?? 0) > state.term) return 'stale';
   const { ledger } = lastReport;
   return ledger === undefined
     ? 'current'

@@ -289,8 +289,8 @@ function checkCurrentUpstream(view: ClusterView, name: string, brokenForMs: numb
   }
   // Count only the time during which the cluster had a primary. While there is no primary, a
   // different upstream would not deliver WAL either.
-  const { obeyingSinceMs } = view.situation.observation;
-  const primaryAvailableMs = obeyingSinceMs === null ? 0 : view.nowMs - obeyingSinceMs;
+  const { primaryTaskSinceMs } = view.situation.observation;
+  const primaryAvailableMs = primaryTaskSinceMs === null ? 0 : view.nowMs - primaryTaskSinceMs;
   return Math.min(brokenForMs, primaryAvailableMs) >= RECONNECT_TIMEOUT_MS
     ? `${name} is not streaming from its own upstream`
     : null;

@@ -82,7 +82,8 @@ export function findSynchronizedSlotsToStore(
   view: ClusterView,
 ): { readonly slots: readonly string[] | null } | null {
   const { primary, state } = view;
-  if (primary?.asPrimary == null || primary.report?.obeys?.term !== state.term) return null;
+  if (primary?.asPrimary == null || primary.report?.currentAssignment?.term !== state.term)
+    {return null;}
   const stored = storedAwaitedSlots(view);
   const reported = primary.report.subscribersAwait;
   if (reported === undefined) return stored === null ? null : { slots: null };

@@ -105,9 +105,9 @@ export function canAcknowledgeCommits(
 ): boolean {
   if (wanted === null) return true;
   const inTerm = (server: string | null): Report['postgres'] | null => {
-    const { obeys, postgres, follows } = reports[server ?? '']?.report ?? {};
+    const { currentAssignment, postgres, follows } = reports[server ?? '']?.report ?? {};
     // A cascading standby does not acknowledge commits to the primary.
-    return obeys?.term === term && follows === undefined ? (postgres ?? null) : null;
+    return currentAssignment?.term === term && follows === undefined ? (postgres ?? null) : null;
   };
   const observed = inTerm(primary);
   const { standbys: rows = [], timeline = 0 } = observed?.state === 'primary' ? observed : {};

@@ -7,7 +7,9 @@ export const SERVER_JOINING_REASON = 'ServerJoining';
 
 /** Whether a server that has never had data is being cloned without a problem. */
 export const isJoining = ({ name, report }: ServerView, { state }: ClusterView): boolean =>
-  state.volumes[name] === undefined && report?.obeys?.task === 'clone' && report.problem === null;
+  state.volumes[name] === undefined &&
+  report?.currentAssignment?.task === 'clone' &&
+  report.problem === null;
 
 /** Describes why standbys are absent, or returns null unless all of the reasons are planned. */
 export function describePlannedWork(view: ClusterView): string | null {

@@ -57,7 +57,7 @@ export function findPrimaryFault(view: ClusterView): string | null {
 }
 
 export const isPrimaryWritable = ({ primary, state }: ClusterView): boolean =>
-  primary?.asPrimary != null && primary.report?.obeys?.term === state.term;
+  primary?.asPrimary != null && primary.report?.currentAssignment?.term === state.term;
 
 /** Matches once commits are acknowledged again, or must wait for a standby that needs repair. */
 export function findResumed(view: ClusterView, phase: MajorUpgradePhase): StartedTask | null {
@@ -186,5 +186,5 @@ export function hasNewVersionStopped({ undo }: StartedTask, view: ClusterView): 
   // A server whose disk hangs keeps reporting, but PostgreSQL never finishes stopping.
   if (undo?.primaryIsDead === true && hasPersistentDiskFault(view.primary)) return true;
   const isStopped = report.postgres.state === 'stopped' || 'hasExited' in report.postgres;
-  return isStopped && report.obeys?.rollCall === undo?.id;
+  return isStopped && report.currentAssignment?.rollCall === undo?.id;
 }

@@ -73,11 +73,11 @@ export interface Assignment {
    * A restore drill or restore preview to run once. A preview's restored data is kept for as long
    * as the assignment includes the preview.
    */
-  readonly rehearsal: ScratchRestoreInstruction | null;
+  readonly scratchRestore: ScratchRestoreInstruction | null;
   /**
    * A planned restore. The server should check whether its archive can reach the recovery target.
    */
-  readonly prospect: InPlaceRestoreRequest | null;
+  readonly plannedRestore: InPlaceRestoreRequest | null;
   /** During a restore: what a server needs to know if its volume has lost its data directory. */
   readonly replacementVolume?: {
     readonly systemIdentifier: string;

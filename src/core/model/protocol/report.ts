@@ -48,7 +48,7 @@ export interface Report {
    * included because the operator can trust a "stopped" report only if the instance was told to
    * stop. Otherwise, PostgreSQL may already be restarting when the report arrives.
    */
-  readonly obeys: {
+  readonly currentAssignment: {
     readonly leaderEpoch: number;
     readonly term: number;
     readonly task: AssignedTask['kind'];
@@ -209,13 +209,13 @@ export interface Report {
   /** The backups in the archive volume, oldest first. */
   readonly backups: readonly BackupSummary[];
   /** The state of the current or most recent restore drill or preview. */
-  readonly rehearsal: ScratchRestoreProgress | null;
+  readonly scratchRestore: ScratchRestoreProgress | null;
   /**
    * Whether the most recently requested recovery target can be reached from this server's archive.
    */
-  readonly prospect: RestoreFeasibility | null;
+  readonly restoreFeasibility: RestoreFeasibility | null;
   /** What the server is doing to prepare a restore. */
-  readonly prospectProgress?: string;
+  readonly restoreCheckProgress?: string;
   /**
    * The progress of an in-place restore. Set while the server uses the restored data directory and
    * still keeps the original one.

@@ -211,7 +211,7 @@ export function buildObservation(memory: ClusterCacheState): ClusterObservation 
     grants: memory.leases,
     ...(memory.primaryPosition == null ? {} : { primaryPosition: memory.primaryPosition }),
     acceptedAtMs: gap.acceptedAtMs,
-    obeyingSinceMs: gap.obeying?.sinceMs ?? null,
+    primaryTaskSinceMs: gap.primaryTask?.sinceMs ?? null,
     streamingSinceMs: memory.streams,
     ...(memory.feeds === undefined ? {} : { feeds: memory.feeds }),
     lateSinceMs: Object.fromEntries(

@@ -29,10 +29,11 @@ export function advancePrimaryPosition(
 
 /** Derives a lower bound on the current primary's LSN from a server's report. */
 function provenPosition(
-  { server, obeys, restored, strayLsn, postgres }: Report,
+  { server, currentAssignment, restored, strayLsn, postgres }: Report,
   state: ClusterState,
 ): Position | null {
-  if (obeys?.term !== state.term || restored !== null || strayLsn !== undefined) return null;
+  if (currentAssignment?.term !== state.term || restored !== null || strayLsn !== undefined)
+    {return null;}
   if (postgres.state === 'primary') return server === state.primary ? postgres : null;
   // During a role change, the recorded timeline may still be that of the previous primary.
   if (postgres.state !== 'standby' || state.change !== null) return null;

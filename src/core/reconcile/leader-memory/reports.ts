@@ -40,7 +40,7 @@ export function recordServerReport(
   const last = before.newest[server];
   const isRestarted = last !== undefined && last.report.bootId !== report.bootId;
   // A server learns how long to wait from its first assignment.
-  const hasWaited = report.obeys !== null && report.promiseLeftMs === null;
+  const hasWaited = report.currentAssignment !== null && report.promiseLeftMs === null;
   const restarts = hasWaited ? 0 : (last?.restarts ?? 0) + Number(isRestarted);
   return {
     ...sequenced,

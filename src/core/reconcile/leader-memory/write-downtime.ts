@@ -27,7 +27,7 @@ export interface WriteDowntime {
    * Tracks how long the server has continuously acknowledged its assignment as primary; null if it
    * reports a different assignment.
    */
-  readonly obeying: {
+  readonly primaryTask: {
     readonly bootId: string;
     readonly sinceMs: number;
     readonly lastMs: number;
@@ -41,7 +41,7 @@ export const NO_WRITE_DOWNTIME: WriteDowntime = {
   acceptedAtMs: null,
   lostAtMs: null,
   term: null,
-  obeying: null,
+  primaryTask: null,
 };
 
 const UNKNOWN = { measuredMs: null, answeredMs: null };
@@ -105,7 +105,7 @@ function resetForTerm(gap: WriteDowntime, term: number): WriteDowntime {
     term,
     lostAtMs: gap.acceptedAtMs ?? gap.lostAtMs,
     acceptedAtMs: null,
-    obeying: null,
+    primaryTask: null,
   };
 }
 
@@ -118,17 +118,17 @@ const stalledMs = (disk: Report['dataDisk']): number =>
 
 function trackPrimaryReport(
   gap: WriteDowntime,
-  { server, postgres, obeys, bootId, dataDisk }: Report,
+  { server, postgres, currentAssignment, bootId, dataDisk }: Report,
   state: ClusterState,
   nowMs: number,
 ): WriteDowntime {
-  if (server !== state.primary || obeys?.term !== state.term) return gap;
-  const before = gap.obeying;
+  if (server !== state.primary || currentAssignment?.term !== state.term) return gap;
+  const before = gap.primaryTask;
   const isSame = before?.bootId === bootId && nowMs - before.lastMs <= REPORT_MAX_AGE_MS;
   const sinceMs = isSame ? before.sinceMs : nowMs;
   return {
     ...gap,
-    obeying: obeys.task === 'primary' ? { bootId, sinceMs, lastMs: nowMs } : null,
+    primaryTask: currentAssignment.task === 'primary' ? { bootId, sinceMs, lastMs: nowMs } : null,
     acceptedAtMs: postgres.state === 'primary' ? nowMs - stalledMs(dataDisk) : gap.acceptedAtMs,
   };
 }

@@ -192,7 +192,7 @@ function initialReport({ record, state, observation }: ClusterSnapshot, server: 
     bootId: 'model',
     protocol: PROTOCOL_VERSION,
     sequence: 1,
-    obeys: null,
+    currentAssignment: null,
     volume: before?.volume ?? { kind: 'empty' },
     postgres: { state: 'stopped', control: null, standbySignal: false },
     busy: null,
@@ -205,10 +205,10 @@ function initialReport({ record, state, observation }: ClusterSnapshot, server: 
     archive: null,
     backup: null,
     backups: [],
-    rehearsal: null,
+    scratchRestore: null,
     dataVolume: null,
     divergence: null,
-    prospect: null,
+    restoreFeasibility: null,
     restored: null,
     isPasswordChanged: false,
   };
@@ -297,14 +297,14 @@ function simulateAssignment(
   const done = withPendingRestart(simulateTask(view, server, task), { view, server, isRestarted });
   if (done === null) return null;
   const { postgres, volume, checkpointedFor } = done;
-  const obeys = { term, leaderEpoch, task: task.kind, contract, rollCall };
+  const currentAssignment = { term, leaderEpoch, task: task.kind, contract, rollCall };
   const through = task.kind === 'standby' ? task.upstream.through : undefined;
   const { follows: _, syncOverride, ...before } = report;
   const changes = {
     postgres,
     volume,
     checkpointedFor,
-    obeys,
+    currentAssignment,
     ...(through === undefined ? {} : { follows: through.server }),
     ...requests,
     ...simulateDeclaredObjects(view, report),

@@ -51,7 +51,8 @@ function findStaleForcedPromotion({
   situation,
 }: ClusterView): PromotionRequest | null {
   const { request } = state;
-  const isAlive = primary?.asPrimary != null && primary.report?.obeys?.term === state.term;
+  const isAlive =
+    primary?.asPrimary != null && primary.report?.currentAssignment?.term === state.term;
   if (request === null || !isAlive) return null;
   const ageMs = Date.parse(situation.now) - Date.parse(request.at);
   const isOver = request.primaryIsDead || (request.acceptsLoss && ageMs > LOSS_ACCEPTANCE_TTL_MS);
@@ -102,7 +103,7 @@ export const leaseContractRules: readonly Rule[] = [
     when: (view) => {
       const next = desiredLeaseContract(view);
       const sent = getContractHandshake(view.state).offer ?? view.state.contract;
-      const canConfirm = view.primary?.report?.obeys?.task === 'primary';
+      const canConfirm = view.primary?.report?.currentAssignment?.task === 'primary';
       return isSettled(view) && canConfirm && !isSameLeaseContract(next, sent) ? { next } : null;
     },
     because: ({ next }) => `the failover settings have changed (${describeContract(next)})`,

@@ -140,11 +140,12 @@ function yieldsToRestore(
   { from, change, evaluation, phaseAgeMs }: Election,
   { state }: ClusterView,
 ): boolean {
-  const { prospect, obeys } = from?.report ?? {};
-  const isFeasible = prospect?.isPossible === true && prospect.id === state.restore?.wanted?.id;
+  const { restoreFeasibility: feasibility, currentAssignment } = from?.report ?? {};
+  const isFeasible =
+    feasibility?.isPossible === true && feasibility.id === state.restore?.wanted?.id;
   return (
     isFeasible &&
-    obeys?.rollCall === change.id &&
+    currentAssignment?.rollCall === change.id &&
     evaluation.eligible.length === 0 &&
     phaseAgeMs > SLOW_CANDIDATE_TIMEOUT_MS
   );

@@ -61,7 +61,8 @@ export const dataLossRules: readonly Rule[] = [
       "Records the primary's timeline, so that a standby on an earlier timeline is never promoted.",
     when: ({ primary, state }) => {
       const timeline = primary?.asPrimary?.timeline;
-      const isOfTerm = primary?.report?.obeys?.term === state.term && state.change === null;
+      const isOfTerm =
+        primary?.report?.currentAssignment?.term === state.term && state.change === null;
       return timeline === undefined || !isOfTerm || timeline === state.timeline ? null : timeline;
     },
     because: (timeline, { state }) => `${state.primary ?? ''} is on timeline ${timeline}`,

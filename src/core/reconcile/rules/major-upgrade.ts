@@ -212,7 +212,7 @@ export const majorUpgradeRules: readonly Rule[] = [
       const target = chooseUndoTarget(view);
       if (task === null || target === null) return null;
       // An earlier report may be the last one of a server that has just failed.
-      if (target.report?.obeys?.rollCall !== task.undo?.id) return null;
+      if (target.report?.currentAssignment?.rollCall !== task.undo?.id) return null;
       return hasNewVersionStopped(task, view) ? { ...task, target } : null;
     },
     because: ({ target, from }) => `${target.name} has the data of PostgreSQL ${from}`,

@@ -70,7 +70,8 @@ export function findConfirmedShutdownReport(
   change: RoleChange,
 ): StoppedReport | null {
   const report = from?.report;
-  if (report?.obeys?.task !== 'stop' || report.obeys.rollCall !== change.id) return null;
+  if (report?.currentAssignment?.task !== 'stop' || report.currentAssignment.rollCall !== change.id)
+    {return null;}
   if (change.phase === 'electing' && 'hasExited' in report.postgres) {
     return { state: 'stopped', control: null, standbySignal: false };
   }
@@ -164,9 +165,9 @@ export const promotionRules: readonly Rule[] = [
       'Completes the role change and records the write downtime once the new primary accepts writes.',
     when: (view) => {
       const found = findRoleChangeInPhase(view, 'promoting');
-      const obeys = found?.to?.report?.obeys;
+      const currentAssignment = found?.to?.report?.currentAssignment;
       const timeline = found?.to?.asPrimary?.timeline;
-      return found === null || timeline === undefined || obeys?.term !== view.state.term
+      return found === null || timeline === undefined || currentAssignment?.term !== view.state.term
         ? null
         : { ...found, timeline };
     },

@@ -49,12 +49,12 @@ function activeRestore(view: ClusterView): ActiveRestore | null {
   return task === null || server === undefined || !isOfPrimary ? null : { task, server };
 }
 
-function prospect(
+function findFeasibility(
   view: ClusterView,
 ): (RestoreAttempt & { readonly feasibility: RestoreFeasibility }) | null {
   const found = activeRestore(view);
   const order = found?.task.wanted ?? null;
-  const feasibility = found?.server.report?.prospect ?? null;
+  const feasibility = found?.server.report?.restoreFeasibility ?? null;
   return found === null || order === null || feasibility?.id !== order.id
     ? null
     : { ...found, order, feasibility };
@@ -80,7 +80,7 @@ function attemptWithDecision(
  */
 const hasAppliedDecision = ({ server: { report } }: ActiveRestore): boolean =>
   report?.restored === null &&
-  report.obeys?.task === (hasNoDataDirectory(report.volume) ? 'wait' : 'primary');
+  report.currentAssignment?.task === (hasNoDataDirectory(report.volume) ? 'wait' : 'primary');
 
 const progressOf = ({ server, order }: RestoreAttempt): RestoreProgress | null =>
   server.report?.restored?.id === order.id ? server.report.restored : null;
@@ -90,7 +90,7 @@ export const restoreRules: readonly Rule[] = [
     id: 'restore-refused',
     about: 'Rejects a restore whose recovery target is unreachable. No data is changed.',
     when: (view) => {
-      const found = prospect(view);
+      const found = findFeasibility(view);
       return found?.feasibility.isPossible === false ? found : null;
     },
     because: ({ feasibility }) => feasibility.words,
@@ -108,7 +108,7 @@ export const restoreRules: readonly Rule[] = [
     about:
       'Once the recovery target is known to be reachable, stops PostgreSQL on all servers and starts recovery on a copy of the data.',
     when: (view) => {
-      const found = prospect(view);
+      const found = findFeasibility(view);
       if (found?.feasibility.isPossible !== true) return null;
       return findOperationBlocker(view, 'restore') === null ? found : null;
     },
@@ -131,7 +131,7 @@ export const restoreRules: readonly Rule[] = [
     because: ({ server, order }, view) =>
       server.report === null
         ? `${describeUnresponsiveServer(server, view)}. An in-place restore runs on the primary${describeLastResort(view)}`
-        : `${server.name} is verifying the backup and WAL needed to restore to ${[describeRecoveryTarget(order.target), server.report.prospectProgress ?? []].flat().join(': ')}`,
+        : `${server.name} is verifying the backup and WAL needed to restore to ${[describeRecoveryTarget(order.target), server.report.restoreCheckProgress ?? []].flat().join(': ')}`,
   }),
   rule<RestoreAttempt>({
     id: 'restore-accept',

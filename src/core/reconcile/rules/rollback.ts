@@ -107,7 +107,8 @@ export const rollbackRules: readonly Rule[] = [
     actsWhilePaused: true,
     about: 'Starts the standbys once the server chosen with `pgswarm resolve` accepts writes.',
     when: ({ state, primary }) =>
-      state.rollback?.forkAbove !== undefined && primary?.report?.obeys?.term === state.term
+      state.rollback?.forkAbove !== undefined &&
+      primary?.report?.currentAssignment?.term === state.term
         ? (primary.asPrimary?.timeline ?? null)
         : null,
     because: (_, { state }) => `${state.primary ?? ''} is accepting writes`,

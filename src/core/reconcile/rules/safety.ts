@@ -43,7 +43,9 @@ export const safetyRules: readonly Rule[] = [
     when: ({ servers, state }) =>
       servers.find(
         ({ name, asPrimary, report }) =>
-          asPrimary !== null && name !== state.primary && report?.obeys?.term === state.term,
+          asPrimary !== null &&
+          name !== state.primary &&
+          report?.currentAssignment?.term === state.term,
       ) ?? null,
     because: ({ name }, { state }) =>
       `${name} is accepting writes, but ${state.primary ?? 'no server'} is the primary for term ${state.term}; stopping ${name}`,

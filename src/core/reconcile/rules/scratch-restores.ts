@@ -224,7 +224,7 @@ function workOf(
   { servers }: ClusterView,
   { server, order }: StartedRestore,
 ): ScratchRestoreProgress | null {
-  const work = servers.find(({ name }) => name === server)?.report?.rehearsal ?? null;
+  const work = servers.find(({ name }) => name === server)?.report?.scratchRestore ?? null;
   return work?.id === order.id ? work : null;
 }
 

@@ -108,7 +108,9 @@ function hasServerOrConnectionFailed(found: ActiveRoleChange): boolean {
   const end = endOfWal(found);
   // Reports can arrive while the responses are lost. The primary then never receives the order to stop.
   if (end === null) {
-    return from.report.obeys?.task !== 'stop' || from.report.postgres.state === 'stopped';
+    return (
+      from.report.currentAssignment?.task !== 'stop' || from.report.postgres.state === 'stopped'
+    );
   }
   if (standby?.receivedLsn == null) return true;
   const received = positionAt(standby, standby.receivedLsn);
@@ -250,7 +252,8 @@ function measureAbortedSwitchoverDowntime({
 }: ClusterView): number | null {
   const { stoppedAt, writeGapMs } = state.refusal ?? {};
   if (stoppedAt === undefined || writeGapMs !== undefined || state.change !== null) return null;
-  if (primary?.asPrimary == null || primary.report?.obeys?.task !== 'primary') return null;
+  if (primary?.asPrimary == null || primary.report?.currentAssignment?.task !== 'primary')
+    {return null;}
   if (!canAcknowledgeCommits(state, situation.observation.reports)) return null;
   return Math.max(Date.parse(situation.now) - Date.parse(stoppedAt), 0);
 }

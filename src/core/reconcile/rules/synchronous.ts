@@ -49,9 +49,10 @@ const notSynchronous = (reason: Reason): FailedCondition => ({ type: 'Synchronou
  * acting as primary in the current term, or a role change is in progress.
  */
 function reportOf({ state, primary }: ClusterView): PrimaryReport | null {
-  const obeys = primary?.report?.obeys;
-  const isObeying = obeys?.term === state.term && obeys.task === 'primary';
-  return state.change === null && isObeying ? (primary?.asPrimary ?? null) : null;
+  const currentAssignment = primary?.report?.currentAssignment;
+  const hasPrimaryTask =
+    currentAssignment?.term === state.term && currentAssignment.task === 'primary';
+  return state.change === null && hasPrimaryTask ? (primary?.asPrimary ?? null) : null;
 }
 
 /**
@@ -141,7 +142,7 @@ function findOverride(view: ClusterView): string | null {
   if (getAssumedSyncSet(sync) === null) return null;
   const syncNames = reportOf(view)?.syncNames;
   // A report that was built for an earlier leader can predate the record.
-  const isCurrent = view.primary?.report?.obeys?.leaderEpoch === leaderEpoch;
+  const isCurrent = view.primary?.report?.currentAssignment?.leaderEpoch === leaderEpoch;
   return syncNames != null && isCurrent && isSyncOverridden(sync, syncNames)
     ? syncNames
     : findRestoredOverride(view);

@@ -39,7 +39,7 @@ export function findRollbackResolutionBlocker(view: ClusterView, kept: ServerVie
   const active = view.servers.find(
     (each) =>
       each.report !== null &&
-      (each.report.obeys?.task !== 'stop' ||
+      (each.report.currentAssignment?.task !== 'stop' ||
         !['stopped', 'unknown'].includes(each.report.postgres.state)),
   );
   if (active !== undefined) return `PostgreSQL on ${active.name} has not stopped yet`;

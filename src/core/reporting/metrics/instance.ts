@@ -82,7 +82,7 @@ export const instanceEventMetricFamilies = {
 } as const satisfies MetricFamilies;
 
 export interface InstanceMetricsInput {
-  readonly report: Pick<Report, 'postgres' | 'obeys' | 'archive'>;
+  readonly report: Pick<Report, 'postgres' | 'currentAssignment' | 'archive'>;
   /** Absent unless the statistics have been read recently. */
   readonly statistics?: PostgresStatistics | undefined;
   readonly isHealthy: boolean;
@@ -93,7 +93,7 @@ export interface InstanceMetricsInput {
 type InstanceSample = MetricSample<keyof typeof instanceMetricFamilies>;
 
 export function collectInstanceSamples(input: InstanceMetricsInput): readonly InstanceSample[] {
-  const { postgres, obeys, archive } = input.report;
+  const { postgres, currentAssignment, archive } = input.report;
   const { role, timeline, position, received } = extractRunningState(postgres);
   return [
     ...buildEnumSamples(
@@ -106,7 +106,7 @@ export function collectInstanceSamples(input: InstanceMetricsInput): readonly In
       {
         pgswarm_instance_up: role !== null,
         pgswarm_instance_healthy: input.isHealthy,
-        pgswarm_instance_term: obeys?.term ?? null,
+        pgswarm_instance_term: currentAssignment?.term ?? null,
         pgswarm_instance_timeline: timeline,
         pgswarm_instance_wal_position_bytes: bytesOf(position),
         pgswarm_instance_wal_received_position_bytes: bytesOf(received),

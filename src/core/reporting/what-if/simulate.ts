@@ -196,9 +196,9 @@ function afterInstances(situation: ClusterSnapshot, lost: FailureTargets): Clust
 function applyAssignment(view: ClusterView, server: ServerView, report: Report): Report {
   const { task, term, leaderEpoch, rollCall } = buildAssignment(view, server);
   const contract = task.kind === 'primary' ? task.contract : null;
-  const obeys = { term, leaderEpoch, task: task.kind, contract, rollCall };
-  if (task.kind !== 'primary') return { ...report, obeys };
-  return { ...report, obeys, postgres: asPrimary(view, report.postgres) };
+  const currentAssignment = { term, leaderEpoch, task: task.kind, contract, rollCall };
+  if (task.kind !== 'primary') return { ...report, currentAssignment };
+  return { ...report, currentAssignment, postgres: asPrimary(view, report.postgres) };
 }
 
 function asPrimary({ state }: ClusterView, postgres: PostgresReport): PostgresReport {

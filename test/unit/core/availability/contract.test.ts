@@ -28,13 +28,13 @@ const withServers = (names: readonly string[]): ClusterSnapshot =>
   running({ failover, servers: names.map(serverOf) });
 
 const told = (situation: ClusterSnapshot): LeaseContract | null =>
-  situation.observation.reports['pg1']!.report.obeys!.contract;
+  situation.observation.reports['pg1']!.report.currentAssignment!.contract;
 
 /** The primary receives its assignment and acknowledges the contract. */
 const heard = (situation: ClusterSnapshot): ClusterSnapshot => {
-  const { obeys } = situation.observation.reports['pg1']!.report;
+  const { currentAssignment } = situation.observation.reports['pg1']!.report;
   const contract = assignedLeaseContract(buildClusterView(situation, situation.state!));
-  return withReport(situation, 'pg1', { obeys: { ...obeys!, contract } });
+  return withReport(situation, 'pg1', { currentAssignment: { ...currentAssignment!, contract } });
 };
 
 /** Applies the next decision only if it is a contract update. */

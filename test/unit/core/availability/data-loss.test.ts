@@ -75,7 +75,7 @@ const lines = ({ cluster, losses }: ClusterState): string =>
   formatDataLossHistory({ cluster, losses, givenUp: [] }, new Date(at)).join('\n');
 const committing = (mode: string): ClusterSnapshot =>
   withSpec(pair, { postgres: { ...spec().postgres, parameters: { synchronous_commit: mode } } });
-const obeys = pair.observation.reports['pg1']!.report.obeys!;
+const currentAssignment = pair.observation.reports['pg1']!.report.currentAssignment!;
 
 describe('the list of losses', () => {
   it('shows an actual loss in preference to later entries from a restore', () => {
@@ -97,7 +97,10 @@ describe('the list of losses', () => {
 
 /** The state after the rules have seen this report of pg1. */
 function rejoined(state: ClusterState, report: Partial<Report>, base = pair): ClusterState {
-  const situation = withReport(base, 'pg1', { obeys: { ...obeys, term: state.term }, ...report });
+  const situation = withReport(base, 'pg1', {
+    currentAssignment: { ...currentAssignment, term: state.term },
+    ...report,
+  });
   const [step] = dataLossRules.flatMap(
     (rule) => rule.evaluate(buildClusterView(situation, state))?.steps ?? [],
   );
@@ -128,7 +131,7 @@ describe('the data loss of a failover', () => {
   });
 
   it('stays unknown if the old primary returns without evidence for that term', () => {
-    for (const report of [{}, { losslessTerm: 7 }, { losslessTerm: 1, obeys }]) {
+    for (const report of [{}, { losslessTerm: 7 }, { losslessTerm: 1, currentAssignment }]) {
       expect(summary(rejoined(failedOver(null), report))).to.equal('data loss unknown');
     }
   });
@@ -261,7 +264,7 @@ describe('the proof that a promotion loses nothing', () => {
   it('is a clean shutdown whose WAL the standby has received', () => {
     const stopped = (clusterState: string, endLsn: string, timeline = 1): ClusterSnapshot =>
       withReport(pair, 'pg1', {
-        obeys: { ...obeys, task: 'stop', rollCall: state.change!.id },
+        currentAssignment: { ...currentAssignment, task: 'stop', rollCall: state.change!.id },
         postgres: stoppedReport(clusterState, endLsn, timeline),
       });
     expect(proof(stopped('shut down', LSN))).to.equal('clean-shutdown');

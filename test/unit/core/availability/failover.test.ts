@@ -54,7 +54,7 @@ const automatic = {
 
 const granted = (situation: ClusterSnapshot, grants: readonly LeaseGrant[]): ClusterSnapshot => ({
   ...situation,
-  observation: { ...situation.observation, grants, obeyingSinceMs: NOW_MS - 60_000 },
+  observation: { ...situation.observation, grants, primaryTaskSinceMs: NOW_MS - 60_000 },
 });
 const restarting = (servers: readonly string[]): Partial<ClusterState> => ({
   restart: { id: 'r', servers, rollout: { because: 'x', primary: 'last' } },
@@ -96,7 +96,7 @@ const task = (state: string): ObservedTask => ({
 function justTold(situation: ClusterSnapshot, problem: ServerProblem | null): ClusterSnapshot {
   const postgres = stoppedReport('in production');
   const stopped = withReport(situation, 'pg1', { postgres, problem });
-  const observation = { ...stopped.observation, obeyingSinceMs: NOW_MS - 1000 };
+  const observation = { ...stopped.observation, primaryTaskSinceMs: NOW_MS - 1000 };
   return { ...stopped, observation };
 }
 
@@ -107,7 +107,7 @@ const answering = (
 ): ClusterSnapshot => {
   const { report } = situation.observation.reports[server]!;
   return withReport(situation, server, {
-    obeys: { ...report.obeys!, rollCall: callId },
+    currentAssignment: { ...report.currentAssignment!, rollCall: callId },
     postgres: { ...report.postgres, ...postgres },
   });
 };
@@ -145,11 +145,20 @@ const near = { receivedLsn: '0/3000100', replayedLsn: '0/3000100' };
 /** The old primary reports again and has stopped as the failover instructed. */
 const returned = (situation: ClusterSnapshot, endLsn: string, timeline = 1): ClusterSnapshot => {
   const { report } = trio.observation.reports['pg1']!;
-  const obeys = { ...report.obeys!, task: 'stop', rollCall: callId, contract: null } as const;
+  const currentAssignment = {
+    ...report.currentAssignment!,
+    task: 'stop',
+    rollCall: callId,
+    contract: null,
+  } as const;
   const reports = {
     ...situation.observation.reports,
     pg1: {
-      report: { ...report, obeys, postgres: stoppedReport('shut down', endLsn, timeline) },
+      report: {
+        ...report,
+        currentAssignment,
+        postgres: stoppedReport('shut down', endLsn, timeline),
+      },
       seenAtMs: NOW_MS,
     },
   };
@@ -179,8 +188,10 @@ const later = (situation: ClusterSnapshot): ClusterSnapshot => ({
 });
 const confirming = (situation: ClusterSnapshot, changes: object = {}): ClusterSnapshot => {
   const contract = assignedLeaseContract({ state: situation.state! });
-  const { obeys } = situation.observation.reports['pg1']!.report;
-  return withReport(situation, 'pg1', { obeys: { ...obeys!, contract, ...changes } });
+  const { currentAssignment } = situation.observation.reports['pg1']!.report;
+  return withReport(situation, 'pg1', {
+    currentAssignment: { ...currentAssignment!, contract, ...changes },
+  });
 };
 const withOnePeer = withState(trio, { contract: { ttlMs: 5000, peers: ['pg2'] } });
 /** Makes the primary require a promise from every peer. */
@@ -402,7 +413,10 @@ const CASES: readonly Case[] = [
     name: 'a fenced standby answers before its promise expires',
     situation: later(
       withReport(answered, 'pg3', {
-        obeys: { ...answered.observation.reports['pg3']!.report.obeys!, task: 'stop' },
+        currentAssignment: {
+          ...answered.observation.reports['pg3']!.report.currentAssignment!,
+          task: 'stop',
+        },
         postgres: stoppedReport('shut down in recovery'),
         promiseLeftMs: 3000,
       }),
@@ -917,10 +931,13 @@ describe('failover', () => {
     /** Sets the peers known to the new primary pg1, and whether pg2 streams from it. */
     const failedOver = (told: readonly string[], isStreaming: boolean): ClusterSnapshot => {
       const { report } = trio.observation.reports['pg1']!;
-      const obeys = { ...report.obeys!, contract: peers(...told) };
+      const currentAssignment = { ...report.currentAssignment!, contract: peers(...told) };
       const alone = { ...report.postgres, standbys: [] } as Report['postgres'];
       return withState(
-        withReport(trio, 'pg1', { obeys, postgres: isStreaming ? report.postgres : alone }),
+        withReport(trio, 'pg1', {
+          currentAssignment,
+          postgres: isStreaming ? report.postgres : alone,
+        }),
         { contract: peers('pg3') },
       );
     };
@@ -1001,7 +1018,7 @@ describe('failover', () => {
         withState(unstreamed(trio), { fenced: ['pg1'], contract: null }),
         'pg1',
         {
-          obeys: { ...report.obeys!, task: 'stop', contract: null },
+          currentAssignment: { ...report.currentAssignment!, task: 'stop', contract: null },
           postgres: stoppedReport('shut down'),
         },
       );
@@ -1256,7 +1273,10 @@ describe('a restore that is requested during an election', () => {
   const requested = withReport(
     observing(withState(returned(answered, '0/100'), state), { phaseSinceMs: NOW_MS - 60_000 }),
     'pg1',
-    { ...broken, prospect: { id: state.restore!.wanted!.id, isPossible: true, words: '' } },
+    {
+      ...broken,
+      restoreFeasibility: { id: state.restore!.wanted!.id, isPossible: true, words: '' },
+    },
   );
 
   it('begins in every state in which no standby can be promoted', () => {

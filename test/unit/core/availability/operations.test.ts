@@ -172,7 +172,7 @@ describe('the table of conflicts', () => {
     );
     const lease = {
       grants: [{ endsAtMs: NOW_MS - 1 }],
-      obeyingSinceMs: NOW_MS - 60_000,
+      primaryTaskSinceMs: NOW_MS - 60_000,
     };
     const failed = { ...silent, observation: { ...silent.observation, ...lease } };
     const kinds: readonly OperationKind[] = [

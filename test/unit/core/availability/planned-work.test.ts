@@ -13,9 +13,9 @@ function describeStatus(situation: ClusterSnapshot): readonly (string | undefine
 
 describe('a standby that is being cloned', () => {
   const cluster = running();
-  const { obeys } = cluster.observation.reports['pg2']!.report;
+  const { currentAssignment } = cluster.observation.reports['pg2']!.report;
   const cloning = withReport(cluster, 'pg2', {
-    obeys: { ...obeys!, task: 'clone' },
+    currentAssignment: { ...currentAssignment!, task: 'clone' },
     volume: { kind: 'empty' },
     busy: 'cloning from pg1',
     postgres: { state: 'stopped', control: null, standbySignal: false },

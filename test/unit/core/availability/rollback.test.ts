@@ -108,10 +108,16 @@ function stopped(
   server: string,
   ledger: VolumeLedger,
 ): ClusterSnapshot {
-  const obeys = { leaderEpoch: 1, term: 0, task: 'stop', contract: null, rollCall: null } as const;
+  const currentAssignment = {
+    leaderEpoch: 1,
+    term: 0,
+    task: 'stop',
+    contract: null,
+    rollCall: null,
+  } as const;
   return withReport(situation, server, {
     ledger,
-    obeys,
+    currentAssignment,
     walEndLsn: '0/3000000',
     postgres: stoppedReport('shut down'),
   });
@@ -156,14 +162,14 @@ describe('a rolled-back record', () => {
   });
 
   it('stops a running server of an earlier release in a term that it accepts', () => {
-    const obeys = {
+    const currentAssignment = {
       leaderEpoch: 1,
       term: 3,
       task: 'primary',
       contract: null,
       rollCall: null,
     } as const;
-    const after = afterRecord(withReport(running(), 'pg2', { obeys }));
+    const after = afterRecord(withReport(running(), 'pg2', { currentAssignment }));
     const assignment = findAssignment(buildClusterView(after, after.state!), 'pg2');
     expect([assignment?.term, assignment?.task.kind]).to.deep.equal([3, 'stop']);
   });

@@ -422,7 +422,10 @@ const CASES: readonly Case[] = [
   {
     name: 'the primary has been told to stop',
     situation: withReport(asked, 'pg1', {
-      obeys: { ...asked.observation.reports['pg1']!.report.obeys!, task: 'stop' },
+      currentAssignment: {
+        ...asked.observation.reports['pg1']!.report.currentAssignment!,
+        task: 'stop',
+      },
     }),
     rule: 'sync-reduced',
   },

@@ -134,7 +134,8 @@ describe('a preview on a standby', () => {
     const orderWith = (current: InPlaceRestoreRequest | null): unknown => {
       const restore = { server: 'pg1', wanted: request, current, decision: null };
       const situation = withState(running(), { rehearsal, restore });
-      return findAssignment(buildClusterView(situation, situation.state!), 'pg2')?.rehearsal?.id;
+      return findAssignment(buildClusterView(situation, situation.state!), 'pg2')?.scratchRestore
+        ?.id;
     };
     expect([orderWith(null), orderWith(request)]).to.deep.equal(['x', undefined]);
   });
@@ -146,12 +147,15 @@ describe('a server whose last report is outdated', () => {
   const ordersOf = (situation: ClusterSnapshot): unknown => {
     const later = { ...situation, nowMs: situation.nowMs + 10_000 };
     const assignment = findAssignment(buildClusterView(later, later.state!), 'pg2');
-    return [assignment?.backup?.id, assignment?.rehearsal?.id];
+    return [assignment?.backup?.id, assignment?.scratchRestore?.id];
   };
 
   it('keeps the backup and the drill that it has started', () => {
     const progress = { id: 'x', state: 'running', words: '' } as const;
-    const started = withReport(ordered, 'pg2', { backup: progress, rehearsal: progress as never });
+    const started = withReport(ordered, 'pg2', {
+      backup: progress,
+      scratchRestore: progress as never,
+    });
     expect(ordersOf(started)).to.deep.equal(['x', 'x']);
   });
 

@@ -82,7 +82,10 @@ const sharedUntaken = withReport(
   }),
   'pg2',
   {
-    obeys: { ...promoting.observation.reports['pg2']!.report.obeys!, task: 'take-over' },
+    currentAssignment: {
+      ...promoting.observation.reports['pg2']!.report.currentAssignment!,
+      task: 'take-over',
+    },
     problem: { reason: 'ProgramFailed', message: 'no space left on device' },
     volume: { kind: 'empty' },
     postgres: { state: 'stopped', control: null, standbySignal: false },
@@ -350,8 +353,8 @@ const restoring = (task: Partial<RestoreTask>, report: Partial<Report> = {}): Cl
     'pg1',
     report,
   );
-const prospect = (isPossible: boolean, words: string, id = 'r1'): Partial<Report> => ({
-  prospect: { id, isPossible, words },
+const feasibility = (isPossible: boolean, words: string, id = 'r1'): Partial<Report> => ({
+  restoreFeasibility: { id, isPossible, words },
 });
 const COPY: RestoreProgress = { id: 'r1', state: 'reached', lsn: '0/5000000', lastCommitAt: null };
 const onCopy = (state: RestoreProgress['state'] = 'reached'): Partial<Report> => ({
@@ -359,7 +362,10 @@ const onCopy = (state: RestoreProgress['state'] = 'reached'): Partial<Report> =>
   restored: { ...COPY, state },
 });
 const asPrimary = (restored: RestoreProgress | null): Partial<Report> => ({
-  obeys: { ...pair.observation.reports['pg1']!.report.obeys!, task: 'primary' },
+  currentAssignment: {
+    ...pair.observation.reports['pg1']!.report.currentAssignment!,
+    task: 'primary',
+  },
   restored,
 });
 
@@ -372,18 +378,18 @@ const RESTORES: readonly Case[] = [
   },
   {
     name: 'the recovery target is unreachable',
-    situation: restoring({ wanted: ORDER }, prospect(false, 'it is before the first backup')),
+    situation: restoring({ wanted: ORDER }, feasibility(false, 'it is before the first backup')),
     rule: 'restore-refused',
     because: /before the first backup/,
   },
   {
     name: 'the recovery target is reachable',
-    situation: restoring({ wanted: ORDER }, prospect(true, 'from backup b1')),
+    situation: restoring({ wanted: ORDER }, feasibility(true, 'from backup b1')),
     rule: 'restore-begin',
   },
   {
     name: 'the report refers to a different request',
-    situation: restoring({ wanted: ORDER }, prospect(true, 'from backup b1', 'r0')),
+    situation: restoring({ wanted: ORDER }, feasibility(true, 'from backup b1', 'r0')),
     rule: 'restore-look',
   },
   {
@@ -1248,7 +1254,7 @@ const CASES: readonly Case[] = [
   {
     name: 'a drill is running',
     situation: withReport(withState(pair, { rehearsal: rehearsing('drill') }), 'pg2', {
-      rehearsal: { id: 'r1', state: 'running', words: 'unpacking b1', outcome: null },
+      scratchRestore: { id: 'r1', state: 'running', words: 'unpacking b1', outcome: null },
     }),
     rule: 'rehearsal-waits',
     because: /a restore drill on pg2: unpacking b1/,
@@ -1256,7 +1262,7 @@ const CASES: readonly Case[] = [
   {
     name: 'a drill succeeded',
     situation: withReport(withState(pair, { rehearsal: rehearsing('drill') }), 'pg2', {
-      rehearsal: { id: 'r1', state: 'ended', words: '', outcome: OUTCOME },
+      scratchRestore: { id: 'r1', state: 'ended', words: '', outcome: OUTCOME },
     }),
     rule: 'rehearsal-end',
     because: /a restore drill on pg2 restored the data in 4s from backup b1, up to LSN 0\/4000000/,
@@ -1264,7 +1270,7 @@ const CASES: readonly Case[] = [
   {
     name: 'a report about an earlier drill is ignored',
     situation: withReport(withState(pair, { rehearsal: rehearsing('drill') }), 'pg2', {
-      rehearsal: { id: 'r0', state: 'ended', words: '', outcome: OUTCOME },
+      scratchRestore: { id: 'r0', state: 'ended', words: '', outcome: OUTCOME },
     }),
     rule: 'rehearsal-waits',
     because: /not started yet/,
@@ -1272,7 +1278,7 @@ const CASES: readonly Case[] = [
   {
     name: 'a drill was cancelled for higher-priority work',
     situation: withReport(withState(pair, { rehearsal: rehearsing('drill') }), 'pg2', {
-      rehearsal: {
+      scratchRestore: {
         id: 'r1',
         state: 'given up',
         words: 'the server is to be stopped',
@@ -1285,7 +1291,7 @@ const CASES: readonly Case[] = [
   {
     name: 'a preview is ready',
     situation: withReport(withState(pair, { rehearsal: rehearsing('preview') }), 'pg2', {
-      rehearsal: { id: 'r1', state: 'ready', words: 'restored', outcome: OUTCOME },
+      scratchRestore: { id: 'r1', state: 'ready', words: 'restored', outcome: OUTCOME },
     }),
     rule: 'rehearsal-waits',
     because: /a preview of the end of the WAL on pg2: restored/,
@@ -1295,7 +1301,7 @@ const CASES: readonly Case[] = [
     situation: withReport(
       withState(pair, { rehearsal: rehearsing('preview', '2025-12-31T22:00:00.000Z') }),
       'pg2',
-      { rehearsal: { id: 'r1', state: 'ready', words: 'restored', outcome: OUTCOME } },
+      { scratchRestore: { id: 'r1', state: 'ready', words: 'restored', outcome: OUTCOME } },
     ),
     rule: 'rehearsal-end',
     because: /a preview of the end of the WAL on pg2 has ended/,
@@ -1306,7 +1312,7 @@ const CASES: readonly Case[] = [
       withState(pair, { rehearsal: rehearsing('preview', '2025-12-31T20:00:00.000Z') }),
       'pg2',
       {
-        rehearsal: {
+        scratchRestore: {
           ...{ id: 'r1', state: 'ready', words: 'restored' },
           outcome: {
             ...OUTCOME,
@@ -1323,7 +1329,7 @@ const CASES: readonly Case[] = [
     situation: withReport(
       withState(pair, { rehearsal: rehearsing('preview', '2025-12-31T20:00:00.000Z') }),
       'pg2',
-      { rehearsal: { id: 'r1', state: 'running', words: 'unpacking b1', outcome: null } },
+      { scratchRestore: { id: 'r1', state: 'running', words: 'unpacking b1', outcome: null } },
     ),
     rule: 'rehearsal-waits',
     because: /a preview of the end of the WAL on pg2: unpacking b1/,

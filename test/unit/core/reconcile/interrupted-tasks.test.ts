@@ -36,13 +36,13 @@ function work(world: ClusterSnapshot, state: 'running' | 'done' | 'failed'): Clu
   const view = viewOf(world);
   const server = view.servers.find(({ name }) => name === taskOf(world)?.begun?.server);
   if (server?.report == null) return world;
-  const { backup, rehearsal } = buildAssignment(view, server);
+  const { backup, scratchRestore: rehearsal } = buildAssignment(view, server);
   const problem =
     state === 'failed' ? ({ reason: 'DrillFailed', message: 'disconnected' } as const) : null;
   const outcome = { backup: null, restoredTo: null, durations: ZERO_RESTORE_DURATIONS, problem };
   return withReport(world, server.name, {
     backup: backup && { id: backup.id, state, words: state },
-    rehearsal: rehearsal && {
+    scratchRestore: rehearsal && {
       id: rehearsal.id,
       state: state === 'running' ? state : 'ended',
       words: state,

@@ -109,11 +109,11 @@ function converted(endLsn = '0/3000000', changes: Partial<Spec> = {}): ClusterSn
 /** pg1 runs the new version, and has no standby yet. */
 function started(changes: Partial<Spec> = {}): ClusterSnapshot {
   const starting = afterRecord(converted(undefined, changes));
-  const { postgres, obeys } = reportOf(running(), 'pg1');
+  const { postgres, currentAssignment } = reportOf(running(), 'pg1');
   const kept = { systemIdentifier: OLD, canRevert: false, hasRun: true };
   return withReport(starting, 'pg1', {
     postgres: { ...postgres, systemIdentifier: NEW, standbys: [] } as Report['postgres'],
-    obeys: { ...obeys!, term: starting.state!.term },
+    currentAssignment: { ...currentAssignment!, term: starting.state!.term },
     majorUpgrade: { ...BOTH, version: 18, kept },
   });
 }
@@ -126,7 +126,9 @@ function undoing(primaryIsDead = false): ClusterSnapshot {
     withState(situation, requestUpgradeUndo(situation.state!, { by: 'ann', primaryIsDead })),
   );
   const { rollCall } = assignmentOf(begun, 'pg2');
-  return withReport(begun, 'pg2', { obeys: { ...reportOf(begun, 'pg2').obeys!, rollCall } });
+  return withReport(begun, 'pg2', {
+    currentAssignment: { ...reportOf(begun, 'pg2').currentAssignment!, rollCall },
+  });
 }
 
 describe('a declared major upgrade', () => {
@@ -472,7 +474,7 @@ describe('an upgrade that has not been accepted', () => {
     const stopped = withReports(held, {
       postgres: stoppedReport('shut down'),
       walEndLsn: '0/3000000',
-      obeys: { ...reportOf(stale, 'pg1').obeys!, task: 'stop' },
+      currentAssignment: { ...reportOf(stale, 'pg1').currentAssignment!, task: 'stop' },
     });
     const view = viewOf(stopped);
     expect(findServerWithNewestData(view)?.name).to.equal('pg2');
@@ -520,7 +522,11 @@ describe('undoing an upgrade', () => {
   const stopped = (situation: ClusterSnapshot, rollCall: string | null): ClusterSnapshot =>
     withReport(situation, 'pg1', {
       postgres: stoppedReport('shut down'),
-      obeys: { ...reportOf(situation, 'pg1').obeys!, task: 'stop', rollCall },
+      currentAssignment: {
+        ...reportOf(situation, 'pg1').currentAssignment!,
+        task: 'stop',
+        rollCall,
+      },
     });
 
   it('waits until the primary confirms that it stopped for this request', () => {
@@ -535,8 +541,8 @@ describe('undoing an upgrade', () => {
 
   it('waits until the server with the old data has answered this request', () => {
     const situation = withReport(undoing(true), 'pg1', null);
-    const obeys = { ...reportOf(situation, 'pg2').obeys!, rollCall: null };
-    expect(decide(withReport(situation, 'pg2', { obeys })).steps).to.deep.equal([]);
+    const currentAssignment = { ...reportOf(situation, 'pg2').currentAssignment!, rollCall: null };
+    expect(decide(withReport(situation, 'pg2', { currentAssignment })).steps).to.deep.equal([]);
   });
 
   it('requires --primary-is-dead for an unreachable primary', () => {
@@ -562,8 +568,8 @@ describe('undoing an upgrade', () => {
     );
     const confirmed = withReport(repeated, 'pg2', {
       postgres: stoppedReport('shut down in recovery'),
-      obeys: {
-        ...reportOf(repeated, 'pg2').obeys!,
+      currentAssignment: {
+        ...reportOf(repeated, 'pg2').currentAssignment!,
         rollCall: assignmentOf(repeated, 'pg2').rollCall,
       },
     });

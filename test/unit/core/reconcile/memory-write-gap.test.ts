@@ -66,7 +66,7 @@ describe('measured write downtime', () => {
     const standby = pair.observation.reports['pg2']!.report;
     const back = withReport(recorded, 'pg1', {
       postgres: { ...standby.postgres, timeline: 2 } as typeof standby.postgres,
-      obeys: { ...standby.obeys!, term },
+      currentAssignment: { ...standby.currentAssignment!, term },
     });
     expect(heard(still, 1_900, back)).to.include({ measuredMs: 200, answeredMs: 900 });
   });

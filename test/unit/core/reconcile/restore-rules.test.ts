@@ -106,7 +106,10 @@ describe('an in-place restore', () => {
     const next = { contract: null, sync: state.sync };
     const accepted = promoteRestoredServer(another, next, '2026-01-01T00:09:59.000Z');
     const situation = withReport(withState(pair, accepted), 'pg1', {
-      obeys: { ...pair.observation.reports['pg1']!.report.obeys!, term: accepted.term },
+      currentAssignment: {
+        ...pair.observation.reports['pg1']!.report.currentAssignment!,
+        term: accepted.term,
+      },
     });
     const now = '2026-01-01T00:10:00.000Z';
     const observation = { ...situation.observation, writeGapMs: 130 };
@@ -117,9 +120,12 @@ describe('an in-place restore', () => {
   it('reports an unknown amount of discarded data until a standby measures it', () => {
     const next = { contract: null, sync: state.sync };
     const accepted = promoteRestoredServer({ ...state, restore: task }, next, wish.at);
-    const obeys = { ...pair.observation.reports['pg1']!.report.obeys!, term: accepted.term };
+    const currentAssignment = {
+      ...pair.observation.reports['pg1']!.report.currentAssignment!,
+      term: accepted.term,
+    };
     const after = afterRecord(
-      withReport(withState(pair, accepted), 'pg1', { obeys, losslessTerm: state.term }),
+      withReport(withState(pair, accepted), 'pg1', { currentAssignment, losslessTerm: state.term }),
     );
     const view = buildClusterView(after, after.state!);
     const status = buildClusterStatus(view, decide(after));

@@ -48,9 +48,12 @@ const REPORTS: Record<string, Partial<Report> | null> = {
   'standby, caught up': { postgres: standby },
   'standby, behind': { postgres: { ...standby, replayedLsn: '0/2FFFFF0' } as never },
   'standby, foreign': { postgres: { ...standby, systemIdentifier: '8' } as never },
-  stopped: { postgres: stoppedReport('shut down'), obeys: toldToRun },
-  'stopped further': { postgres: stoppedReport('shut down', '0/4000000'), obeys: toldToRun },
-  crashed: { postgres: stoppedReport('in production'), obeys: toldToRun },
+  stopped: { postgres: stoppedReport('shut down'), currentAssignment: toldToRun },
+  'stopped further': {
+    postgres: stoppedReport('shut down', '0/4000000'),
+    currentAssignment: toldToRun,
+  },
+  crashed: { postgres: stoppedReport('in production'), currentAssignment: toldToRun },
   'stopped in recovery': { postgres: stoppedReport('shut down in recovery') },
   'volume empty': {
     volume: { kind: 'empty' },
@@ -60,12 +63,15 @@ const REPORTS: Record<string, Partial<Report> | null> = {
     volume: foreign,
     postgres: { state: 'stopped', control: null, standbySignal: false },
   },
-  'stopped, told to': { postgres: stoppedReport('shut down'), obeys: toldToStop },
+  'stopped, told to': { postgres: stoppedReport('shut down'), currentAssignment: toldToStop },
   'stopped further, told to': {
     postgres: stoppedReport('shut down', '0/4000000'),
-    obeys: toldToStop,
+    currentAssignment: toldToStop,
   },
-  'crashed, told to stop': { postgres: stoppedReport('in production'), obeys: toldToStop },
+  'crashed, told to stop': {
+    postgres: stoppedReport('in production'),
+    currentAssignment: toldToStop,
+  },
   starting: { postgres: { state: 'starting', recoveryBytes: null } },
 };
 
@@ -147,8 +153,11 @@ describe('safety in all two-server states', () => {
         const before = situation.state!;
         if (before.primary === null || next.primary === before.primary) continue;
         named += 1;
-        const { postgres: from, obeys } = situation.observation.reports[before.primary]!.report;
-        expect(obeys?.task, `${name}: the old primary may start again`).to.equal('stop');
+        const { postgres: from, currentAssignment } =
+          situation.observation.reports[before.primary]!.report;
+        expect(currentAssignment?.task, `${name}: the old primary may start again`).to.equal(
+          'stop',
+        );
         const to = situation.observation.reports[next.primary!]!.report.postgres;
         if (from.state !== 'stopped') return expect.fail(name);
         if (to.state !== 'standby') return expect.fail(name);

@@ -108,9 +108,14 @@ describe('a switchover that is aborted after the primary was stopped', () => {
   });
 
   it('distinguishes an order that did not arrive from a slow shutdown', () => {
-    const { obeys, postgres } = pair.observation.reports['pg1']!.report;
+    const { currentAssignment, postgres } = pair.observation.reports['pg1']!.report;
     const fenced = round(checkpointing).situation.observation.reports['pg1']!.report.postgres;
-    const causes = [{}, { obeys, postgres }, { obeys }, { obeys, postgres: fenced }].map(
+    const causes = [
+      {},
+      { currentAssignment, postgres },
+      { currentAssignment },
+      { currentAssignment, postgres: fenced },
+    ].map(
       (report) =>
         afterRecord(aged(withReport(stopping, 'pg1', report), 11_000, 11_000)).state!.refusal!
           .isDueToFailure,

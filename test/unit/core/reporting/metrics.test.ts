@@ -371,7 +371,7 @@ function withLease(situation: ClusterSnapshot): ClusterSnapshot {
 describe('instance metrics', () => {
   const running = { systemIdentifier: '7', timeline: 2, pendingRestart: [] };
   const seen = (postgres: Report['postgres']): InstanceMetricsInput => ({
-    report: { postgres, obeys: null, archive: null },
+    report: { postgres, currentAssignment: null, archive: null },
     isHealthy: true,
     leaseLeftMs: null,
     contactAgeMs: 250,
