@@ -38,7 +38,7 @@ export default defineConfig(
       'core/layers': 'error',
       'no-restricted-imports': [
         'error',
-        { patterns: [{ regex: '^(?!\\./|\\.\\./|croner$)', message: pure }] },
+        { patterns: [{ regex: '^(?!\\./|\\.\\./|(croner|xstate)$)', message: pure }] },
       ],
       'no-restricted-globals': [
         'error',
@@ -57,6 +57,11 @@ export default defineConfig(
       'no-restricted-syntax': [
         'error',
         { selector: ':function[async=true]', message: pure },
+        {
+          selector:
+            "ObjectExpression:has(> SpreadElement) > Property[key.name='change']:not([value.callee.name='advanceRoleChange'])",
+          message: 'Change the role change of a state record only with advanceRoleChange.',
+        },
         { selector: "NewExpression[callee.name='Date'][arguments.length=0]", message: pure },
         ...['name', 'property.name'].map((name) => ({
           selector: `CallExpression[callee.property.name=${READING}][callee.object.${name}=${SENTENCES}]`,

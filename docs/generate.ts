@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { type AnyStateNode } from 'xstate';
 import { RULES } from '../src/core/reconcile/decide';
 import { RULE_GROUPS } from '../src/core/reconcile/rules/order';
+import { roleChangeMachine } from '../src/core/reconcile/transitions/role-change-machine';
 import { renderCliReference } from '../src/cli/reference';
 import { createClusterStateMachine } from '../src/operator/cluster/cluster-machine';
 import { lifecycleMachine } from '../src/instance/lifecycle-machine';
@@ -60,8 +61,16 @@ function renderMachines(): string {
   });
   return `# State machines
 
-Generated from the machine definitions by \`npm run generate\`. The machines take their actions from
-\`decide\` (the operator, see [the rules](rules.md)) or \`chooseNextAction\` (the instance manager).
+Generated from the machine definitions by \`npm run generate\`.
+[The architecture](../development/architecture.md#state-machines) explains how they are used.
+
+## Switchover and failover
+
+The state is the phase in the cluster's state record. \`cancel\` ends a role change after a rollback,
+or when an in-place restore or a change of the major version replaces the data. \`repairRecord\` follows
+a rollback of the state record within the current term.
+
+${renderStateDiagram(roleChangeMachine)}
 
 ## Operator reconciliation loop (one per cluster)
 
@@ -73,19 +82,22 @@ ${renderStateDiagram(lifecycleMachine)}
 `;
 }
 
-/** Renders a Mermaid state diagram with one arrow for each transition that has a target. */
+/** Renders a Mermaid state diagram with one arrow for all transitions between two states. */
 function renderStateDiagram({ root }: { readonly root: AnyStateNode }): string {
-  const arrows = [...Object.values(root.states), root].flatMap((node) =>
-    [...[...node.transitions.values()].flat(), ...(node.always ?? [])].flatMap((transition) =>
-      (transition.target ?? []).map((target) => {
-        const guard = typeof transition.guard === 'string' ? ` [${transition.guard}]` : '';
-        return `  ${node === root ? 'anyState' : node.key} --> ${target.key}: ${formatEventLabel(String(transition.eventType))}${guard}`;
-      }),
-    ),
-  );
-  const initial = root.initial.target[0]?.key ?? '';
-  const lines = ['stateDiagram-v2', `  [*] --> ${initial}`, ...new Set(arrows)];
-  return ['```mermaid', ...lines, '```'].join('\n');
+  const labels = new Map<string, Set<string>>();
+  for (const node of [...Object.values(root.states), root]) {
+    for (const transition of [...[...node.transitions.values()].flat(), ...(node.always ?? [])]) {
+      const guard = typeof transition.guard === 'string' ? ` [${transition.guard}]` : '';
+      const label = formatEventLabel(String(transition.eventType)) + guard;
+      for (const target of transition.target ?? []) {
+        const arrow = `${node === root ? 'anyState' : node.key} --> ${target.key}`;
+        labels.set(arrow, (labels.get(arrow) ?? new Set<string>()).add(label));
+      }
+    }
+  }
+  const arrows = [...labels].map(([arrow, names]) => `  ${arrow}: ${[...names].join(', ')}`);
+  const initial = `  [*] --> ${root.initial.target[0]?.key ?? ''}`;
+  return ['```mermaid', 'stateDiagram-v2', initial, ...arrows, '```'].join('\n');
 }
 
 /** Converts an internal xstate event name to a readable label. */

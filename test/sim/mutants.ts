@@ -16,7 +16,7 @@ import * as viewModule from '../../src/core/reconcile/build-view';
 import * as sharedStorageModule from '../../src/core/swarm/storage/shared-storage';
 import * as confirmedModule from '../../src/core/availability/replication/confirmed';
 import * as syncModule from '../../src/core/availability/replication/sync';
-import * as transitionsModule from '../../src/core/reconcile/transitions/roles';
+import * as transitionsModule from '../../src/core/reconcile/transitions/role-changes';
 import { type Rule } from '../../src/core/reconcile/rules/rule';
 import { RULES } from '../../src/core/reconcile/decide';
 import {

@@ -14,9 +14,9 @@ import {
 } from '../../src/core/model/state';
 import { recordScratchRestoreRequest } from '../../src/core/reconcile/transitions/backups';
 import { requestUpgradeBackup } from '../../src/core/reconcile/transitions/major-upgrade';
-import { createRoleChange } from '../../src/core/reconcile/transitions/roles';
 import { BACKUP } from './healthy';
 import { afterRecord, running, spec, withReport, withState } from './world';
+import { createRoleChange } from '../../src/core/reconcile/transitions/role-changes';
 
 export const DUMP = {
   ...BACKUP,
@@ -35,11 +35,13 @@ const [by, at] = ['bob', '2026-01-01T00:09:00.000Z'];
 const state = idle.state!;
 const having = (changes: Partial<ClusterState>): ClusterSnapshot => withState(idle, changes);
 
-const change = (kind: RoleChange['kind'], phase: RoleChangePhase): RoleChange =>
-  createRoleChange(state, {
-    ...{ kind, phase, from: 'pg1', to: phase === 'electing' ? null : 'pg3' },
+const change = (kind: RoleChange['kind'], phase: RoleChangePhase): RoleChange => ({
+  phase,
+  ...createRoleChange(state, {
+    ...{ kind, from: 'pg1', to: phase === 'electing' ? null : 'pg3' },
     ...{ generation: 1, startedAt: at, reason: 'a test' },
-  });
+  }),
+});
 
 const upgrade = (phase: MajorUpgradePhase): ClusterSnapshot =>
   having({ majorUpgrade: { from: 17, to: 18, generation: 1, phase } });

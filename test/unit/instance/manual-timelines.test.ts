@@ -13,9 +13,9 @@ import { describeForcedPromotion } from '../../../src/core/availability/failover
 import { type ControlData, type Report } from '../../../src/core/model/protocol';
 import { type ClusterView } from '../../../src/core/model/situation';
 import { type ClusterState } from '../../../src/core/model/state';
-import { beginFailover } from '../../../src/core/reconcile/transitions/roles';
 import { findManualFork } from '../../../src/instance/manual-runs/manual-timeline';
 import { running, stoppedReport, withReport } from '../../support/world';
+import { beginFailover } from '../../../src/core/reconcile/transitions/role-changes';
 
 const LSN = '0/3000000';
 const pair = running();

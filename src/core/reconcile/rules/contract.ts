@@ -16,9 +16,10 @@ import {
 import { type LeaseContract } from '../../model/protocol';
 import { type ClusterView } from '../../model/situation';
 import { type PromotionRequest } from '../../model/state';
-import { recordLeaseContract, clearPromotionForceFlags } from '../transitions/roles';
+import { recordLeaseContract } from '../transitions/roles';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { formatCount } from '../../base/plural';
+import { clearPromotionForceFlags } from '../transitions/role-changes';
 
 function describeContract(contract: LeaseContract | null): string {
   if (contract === null) return 'no lease';

@@ -1,10 +1,8 @@
 /**
  * Rules for a failover, an unplanned change of primary. A failover begins when the primary is
  * considered failed. Promotion requires separate evidence that the old primary can no longer write.
- * The protocol is described in docs/development/decisions/007.
- *
- *   electing → promoting → done
- *       └─→ aborted: the old primary has returned and keeps its role
+ * The protocol is described in docs/development/decisions/007, and the order of its phases in
+ * `transitions/role-change-machine.ts`.
  */
 import { describeCorruption } from '../../databases/activity/corruption';
 import {
@@ -27,7 +25,6 @@ import { formatMissingSlotsWarning } from '../../availability/replication/subscr
 import { usesSharedStorage } from '../../swarm/storage/shared-storage';
 import { type RoleChange } from '../../model/state';
 import { type ClusterView } from '../../model/situation';
-import { beginFailover, restartFailoverElection, abortFailover } from '../transitions/roles';
 import {
   findRoleChangeInPhase,
   withNewPrimary,
@@ -50,6 +47,7 @@ import {
 } from '../../availability/failover/loss-proof';
 import { findSubscriptionsAtRisk } from '../../availability/replication/lost-changes';
 import { withAcknowledgedEnd } from '../../availability/failover/pending-promotion';
+import { beginFailover, restartFailoverElection, abortFailover } from '../transitions/role-changes';
 
 /**
  * Returns the reason why the old primary can no longer acknowledge commits, or null if it may still

@@ -8,7 +8,6 @@ import { findNewInterruptions } from '../interruptions';
 import { findSubscriptionsAtRisk } from '../../availability/replication/lost-changes';
 import { formatSize } from '../../base/quantities';
 import { type ClusterState, type DataLoss } from '../../model/state';
-import { recordTimeline } from '../transitions/roles';
 import { type ServerView, type ClusterView } from '../../model/situation';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { recordInterruptions } from '../transitions/interruptions';
@@ -20,6 +19,7 @@ import {
 } from '../transitions/losses';
 import { findDisprovedDataLoss } from '../../availability/failover/loss-proof';
 import { findLostConfirmation } from '../../availability/replication/confirmed';
+import { recordTimeline } from '../transitions/role-changes';
 
 interface ServerInterruptions {
   readonly server: string;

@@ -17,7 +17,6 @@ import {
   type PrimaryOverride,
   type RoleChange,
 } from '../../model/state';
-import { recordWritesResumed, finishRoleChange, recordNewPrimary } from '../transitions/roles';
 import { isSwitchoverRequiredForRestart } from '../../availability/restarts/order';
 import {
   activePrimaryOverride,
@@ -29,6 +28,11 @@ import { syncStateForNewPrimary } from '../../availability/replication/sync-cand
 import { recordDataLossAssessment } from '../transitions/losses';
 import { isPrimaryNodeDown } from '../../availability/failover/primary-failure';
 import { describeSyncSet } from '../../model/sync-sets';
+import {
+  recordWritesResumed,
+  finishRoleChange,
+  recordNewPrimary,
+} from '../transitions/role-changes';
 
 export interface ActiveRoleChange {
   readonly change: RoleChange;

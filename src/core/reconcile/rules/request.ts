@@ -8,7 +8,7 @@ import { failoverPriority } from '../../availability/failover/priority';
 import { describeCommit } from '../git/source';
 import { type ServerView, type ClusterView } from '../../model/situation';
 import { type PrimaryOverride, type RoleChange } from '../../model/state';
-import { beginSwitchover, clearPrimaryOverride } from '../transitions/roles';
+import { clearPrimaryOverride } from '../transitions/roles';
 import {
   isInPlaceRestartDue,
   isSwitchoverRequiredForRestart,
@@ -44,6 +44,7 @@ import { isContainerBeingReplaced } from '../../swarm/services/drift';
 import { isUpdateExpected } from './configuration';
 import { byIntegrity, describeCorruption } from '../../databases/activity/corruption';
 import { type Reason } from '../../base/reasons';
+import { beginSwitchover } from '../transitions/role-changes';
 
 /** A pending switchover, with its reason and any obstacle that blocks it. */
 interface Request extends Pick<RoleChange, 'reason' | 'cause' | 'isRoutine'> {

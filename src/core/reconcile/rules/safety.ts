@@ -1,14 +1,9 @@
 /** Rules that check the preconditions for acting on a cluster. */
 import { type ServerView } from '../../model/situation';
-import { type RoleChangePhase, type RoleChange } from '../../model/state';
+import { type RoleChange } from '../../model/state';
+import { isKnownPhase } from '../transitions/role-change-machine';
 import { rule, type Rule } from './rule';
 
-const PHASES: Readonly<Record<RoleChangePhase, true>> = {
-  electing: true,
-  checkpointing: true,
-  stopping: true,
-  promoting: true,
-};
 const KINDS: Readonly<Record<RoleChange['kind'], true>> = {
   switchover: true,
   failover: true,
@@ -30,7 +25,7 @@ export const safetyRules: readonly Rule[] = [
     about:
       'A newer operator started a role change that this version does not support. The operator takes no action.',
     when: ({ state: { change } }) =>
-      change === null || (change.phase in PHASES && change.kind in KINDS) ? null : change,
+      change === null || (isKnownPhase(change.phase) && change.kind in KINDS) ? null : change,
     because: ({ kind, phase, from }) =>
       `this operator cannot continue the ${kind} from ${from} (phase ${phase}), which was started by a newer pgswarm version. To upgrade the operator, run: pgswarm upgrade`,
     condition: { type: 'Ready', reason: 'ChangeUnknown' },

@@ -1,12 +1,6 @@
 /**
- * Rules for a switchover, a planned change of primary with minimal write downtime. The phase is
- * stored in the state record, so a new operator leader can resume at any point:
- *
- *   checkpointing → stopping → promoting → done
- *         └──────────┴─→ aborted: the old primary keeps its role and no data is lost
- *
- * Only the old primary may accept writes until `promoting` is recorded, and only the new one
- * afterwards. The state record never permits two primaries.
+ * Rules for a switchover, a planned change of primary with minimal write downtime. If it is aborted,
+ * the old primary keeps its role and no data is lost. See `transitions/role-change-machine.ts`.
  */
 import { hasDelayedReplay } from '../../model/delayed-standby';
 import { listSlotsPendingSync } from '../../availability/replication/subscribers';
@@ -24,11 +18,6 @@ import {
 import { canAcknowledgeCommits } from '../../availability/replication/sync';
 import { describeStalledCheckpoint } from '../../postgres/checkpoints';
 import {
-  abortSwitchover,
-  beginOldPrimaryShutdown,
-  recordAbortedSwitchoverDowntime,
-} from '../transitions/roles';
-import {
   findRoleChangeInPhase,
   withNewPrimary,
   findConfirmedShutdownReport,
@@ -41,6 +30,11 @@ import {
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { promotableStandbys } from '../../availability/restarts/rollout';
 import { describeSwitchoverLoss } from '../../availability/restarts/unreplicated';
+import {
+  abortSwitchover,
+  beginOldPrimaryShutdown,
+  recordAbortedSwitchoverDowntime,
+} from '../transitions/role-changes';
 
 /** With at most this much replication lag, the target catches up within milliseconds. */
 export const MAX_LAG_BEFORE_SHUTDOWN_BYTES = 1024 * 1024;

@@ -4,17 +4,23 @@ import { type Operation, type OperationKind, type RequestKind } from '../../mode
 import { listRecordedOperations } from '../../availability/operations/recorded';
 import { type ClusterState } from '../../model/state';
 import { clearRecloneRequest } from './maintenance';
+import { advanceRoleChange } from './role-change-machine';
 import { removeFileLoad } from './file-loads';
 
 const MAX_CANCELLED_REQUESTS = 16;
 
 type Remover = (state: ClusterState, operation: Operation) => ClusterState;
 
+const cancelRoleChange = (state: ClusterState): ClusterState => ({
+  ...state,
+  change: advanceRoleChange(state.change, 'cancel'),
+});
+
 /** The other operations have their own steps for ending, and are never discarded. */
 const REMOVERS: Partial<Record<OperationKind, Remover>> = {
-  failover: (state) => ({ ...state, change: null }),
+  failover: cancelRoleChange,
   switchover: (state, { stage }) =>
-    stage === 'running' ? { ...state, change: null } : { ...state, request: null },
+    stage === 'running' ? cancelRoleChange(state) : { ...state, request: null },
   update: (state) => ({ ...state, restart: null }),
   restart: (state) => ({ ...state, restart: null }),
   // A server whose data was discarded must be recloned in any case.

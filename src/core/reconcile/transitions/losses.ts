@@ -1,4 +1,5 @@
 /** State transitions that update the data loss records and their summary in `lastChange`. */
+import { advanceRoleChange } from './role-change-machine';
 import {
   isDataLoss,
   isFromManualPromotion,
@@ -45,7 +46,10 @@ export function recordDataLossAssessment(
   if (change?.kind !== 'failover') return state;
   const term = state.term - 1;
   if (change.assessedTerm === term) return addAffectedSubscriptions(state, term, subscriptions);
-  const next = { ...state, change: { ...change, assessedTerm: term } };
+  const next = {
+    ...state,
+    change: advanceRoleChange(change, 'assessLoss', { ...change, assessedTerm: term }),
+  };
   if (proof === 'synchronous') {
     return { ...next, synchronousTerms: [...synchronousTerms, term].slice(-MAX_DATA_LOSS_RECORDS) };
   }

@@ -8,8 +8,8 @@ import {
   type DataLoss,
   type SyncReplicationState,
 } from '../../model/state';
-import { createRoleChange, recordNewPrimary } from './roles';
 import { cancelSuperseded } from './cancellation';
+import { createRoleChange, recordNewPrimary } from './role-changes';
 
 /**
  * Requests an in-place restore to a recovery target. Any data restored by an earlier attempt is
@@ -94,7 +94,6 @@ export function promoteRestoredServer(
     kind: 'restore',
     from: server,
     to: server,
-    phase: 'promoting',
     generation: 0,
     startedAt: at,
     reason: 'a restore was accepted',

@@ -3,6 +3,7 @@ import { type DetectedRollback } from '../../model/types/outdated-state';
 import { getRecordTermHistory } from '../../availability/outdated-state/lineage';
 import { type ClusterState } from '../../model/state';
 import { type OperationKind } from '../../model/types/operations';
+import { advanceRoleChange } from './role-change-machine';
 import { cancelOperations } from './cancellation';
 
 /**
@@ -32,7 +33,7 @@ export function cancelPendingWork(state: ClusterState): ClusterState {
   return {
     ...cancelOperations(state, DISCARDED_BY_ROLLBACK, 'a rollback was detected'),
     changes: state.changes + SKIPPED_CHANGE_IDS,
-    change: null,
+    change: advanceRoleChange(state.change, 'cancel'),
     request: null,
     refusal: null,
   };
@@ -76,7 +77,7 @@ export function fastForwardStateRecord(state: ClusterState, revision: number): C
   const { change, restore, sync } = state;
   return {
     ...cancelPendingWork(state),
-    change: change?.phase === 'promoting' ? change : null,
+    change: advanceRoleChange(change, 'repairRecord'),
     restore: restore?.decision === 'accepted' ? restore : null,
     contract: null,
     // Reread the password rotations from the database, because the record may be missing some.

@@ -16,11 +16,6 @@ import {
   recordMeasuredDataLoss,
   describeLostTransactions,
 } from '../../../../src/core/reconcile/transitions/losses';
-import {
-  beginFailover,
-  finishRoleChange,
-  recordNewPrimary,
-} from '../../../../src/core/reconcile/transitions/roles';
 import { dataLossRules } from '../../../../src/core/reconcile/rules/losses';
 import {
   running,
@@ -30,6 +25,11 @@ import {
   withSpec,
   withState,
 } from '../../../support/world';
+import {
+  beginFailover,
+  finishRoleChange,
+  recordNewPrimary,
+} from '../../../../src/core/reconcile/transitions/role-changes';
 
 const pair = running();
 const at = pair.now;

@@ -9,7 +9,6 @@ import { findSubscriptionsAtRisk } from '../../../../src/core/availability/repli
 import { type ClusterState, type DataLoss } from '../../../../src/core/model/state';
 import { buildClusterView } from '../../../../src/core/reconcile/build-view';
 import { buildClusterStatus } from '../../../../src/core/reporting/status';
-import { beginFailover, recordNewPrimary } from '../../../../src/core/reconcile/transitions/roles';
 import {
   afterRecord,
   switchover,
@@ -17,6 +16,10 @@ import {
   withDurability,
   withState,
 } from '../../../support/world';
+import {
+  beginFailover,
+  recordNewPrimary,
+} from '../../../../src/core/reconcile/transitions/role-changes';
 
 const { pair } = switchover();
 const OID = 16_400;

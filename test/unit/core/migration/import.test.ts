@@ -31,7 +31,6 @@ import { type RoleChange } from '../../../../src/core/model/state';
 import { diffServiceSpec } from '../../../../src/core/swarm/services/diff';
 import { findServiceDrifts } from '../../../../src/core/swarm/services/drift';
 import { mergeUserSettings } from '../../../../src/core/swarm/services/user-settings';
-import { finishRoleChange } from '../../../../src/core/reconcile/transitions/roles';
 import { createClosureTracker } from '../../../../src/instance/endpoint-report';
 import {
   afterRecord,
@@ -45,6 +44,7 @@ import {
   withState,
   withSwarm,
 } from '../../../support/world';
+import { finishRoleChange } from '../../../../src/core/reconcile/transitions/role-changes';
 
 const bootstrap = { import: { secret: 'old', follow: true, jobs: 2 } };
 const copied = running({ bootstrap, failover: { ...defaultSpec().failover, mode: 'automatic' } });
@@ -337,9 +337,18 @@ describe("an import's rules", () => {
 
   it('distrust the copy after a failover, until a cutover has verified it', () => {
     const after = (kind: RoleChange['kind'], situation: ClusterSnapshot): ClusterSnapshot => {
-      const change = { kind, from: 'pg2', to: 'pg1', shutdownLsn: null } as RoleChange;
+      const change = {
+        kind,
+        phase: 'promoting',
+        from: 'pg2',
+        to: 'pg1',
+        shutdownLsn: null,
+      } as RoleChange;
       const result = { timeline: 1, writeGapMs: null, at: situation.now };
-      return withState(situation, finishRoleChange(situation.state!, change, result));
+      return withState(
+        situation,
+        finishRoleChange({ ...situation.state!, change }, change, result),
+      );
     };
     expect(describeFollowing(after('switchover', following))).to.deep.equal([
       'AwaitingCutover',

@@ -11,7 +11,6 @@ import {
 } from '../../../../src/core/model/types/restore';
 import { buildClusterView } from '../../../../src/core/reconcile/build-view';
 import { buildClusterStatus } from '../../../../src/core/reporting/status';
-import { beginFailover } from '../../../../src/core/reconcile/transitions/roles';
 import {
   beginRestore,
   promoteRestoredServer,
@@ -26,6 +25,7 @@ import {
   withState,
 } from '../../../support/world';
 import { recordMeasuredDataLoss } from '../../../../src/core/reconcile/transitions/losses';
+import { beginFailover } from '../../../../src/core/reconcile/transitions/role-changes';
 
 const { pair } = switchover();
 const state = pair.state!;
