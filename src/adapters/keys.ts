@@ -13,6 +13,7 @@ import {
   type KeyPurpose,
   type SecretPurpose,
 } from '../core/base/names';
+import { requireText } from '../core/base/text';
 
 const KEY_BYTES = 32;
 const PASSWORD_BYTES = 16;
@@ -129,7 +130,7 @@ export const secretFingerprint = (purpose: SecretPurpose, text: string): string 
 export function readRootKey(file: string = ROOT_KEY_FILE): Buffer | null {
   let text: string;
   try {
-    text = readFileSync(file, 'utf8').trim();
+    text = requireText(readFileSync(file), 'it').trim();
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
     const message = `Could not read the root key from ${file}: ${errorMessage(error)}.`;

@@ -10,6 +10,7 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { errorMessage, OperatingError } from '../core/base/errors';
 import { imageRegistry } from '../core/swarm/services/image-name';
+import { requireText } from '../core/base/text';
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -94,10 +95,10 @@ function readConfig(environment: Environment): DockerConfig {
   const file = join(environment['DOCKER_CONFIG'] ?? join(homedir(), '.docker'), 'config.json');
   if (!existsSync(file)) return {};
   try {
-    return JSON.parse(readFileSync(file, 'utf8')) as DockerConfig;
+    return JSON.parse(requireText(readFileSync(file), file)) as DockerConfig;
   } catch {
     // Omit the parser's message, which could quote a password from the file.
-    const message = `${file} is unreadable or is not valid JSON. Check the file's permissions and syntax.`;
+    const message = `${file} is unreadable or is not valid JSON. Check the file's permissions and syntax, and save it as UTF-8.`;
     throw new OperatingError('refused', 'DockerConfigBroken', message);
   }
 }

@@ -16,6 +16,7 @@ import {
   type DockerConfig,
 } from './registry-credentials';
 import { fallbackIfNotFound } from './files/missing';
+import { requireText } from '../core/base/text';
 
 /**
  * Returns the X-Registry-Auth value for an image, or null if the operator has no credentials for
@@ -97,7 +98,7 @@ function listSecretFiles(directory: string): readonly string[] {
  */
 function read(file: string): DockerConfig | null {
   try {
-    const { auths } = JSON.parse(readFileSync(file, 'utf8')) as DockerConfig;
+    const { auths } = JSON.parse(requireText(readFileSync(file), file)) as DockerConfig;
     const isUseful = Object.values(auths ?? {}).some((each) => Object.keys(each).length > 0);
     return auths !== undefined && isUseful ? { auths } : null;
   } catch {

@@ -335,7 +335,7 @@ const createSwarmLeaderMover = (
 const registryLogins = (log: Log): RegistryAuthLookup =>
   loadMountedRegistryAuth((file) =>
     log.warn(
-      'Ignoring an invalid registry secret: expected a Docker config.json file containing credentials',
+      'Ignoring an invalid registry secret: expected a Docker config.json file containing credentials, saved as UTF-8',
       {
         file,
       },

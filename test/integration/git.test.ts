@@ -398,21 +398,21 @@ describe('syncing with a Git repository', () => {
     expect((await world.spec())?.deletion).to.equal(null);
   });
 
-  it('applies a UTF-16 file, and reports one that is invalid', async () => {
-    const utf16 = (text: string): Buffer => Buffer.from(`\ufeff${text}`, 'utf16le');
-    const id = jane
-      .write('orders.yaml', utf16(file('pg1')))
-      .write('shop.yaml', utf16(other('shop', 1)).swap16())
-      .write('broken.yaml', utf16(`${other('blog', 2)}[`))
-      .write('unrelated.yaml', utf16('a: 1'))
+  it('refuses a UTF-16 file, and keeps its cluster even if the file was renamed', async () => {
+    jane
+      .write('orders.yaml', `\ufeff${DELETABLE}`)
+      .write('shop.yaml', other('shop', 1))
       .push('Begin');
     world.follow();
-    expect(await world.untilPolled(id)).to.have.members([
-      'broken.yaml',
-      'orders.yaml',
-      'shop.yaml',
-    ]);
-    expect((await world.spec())?.spec.primary).to.equal('pg1');
+    await world.until(async () => (await world.spec())?.generation === 1);
+    jane.remove('orders.yaml');
+    for (const mark of ['\ufeff', '']) {
+      const id = jane
+        .write('renamed.yaml', Buffer.from(mark + DELETABLE, 'utf16le'))
+        .push('Save as UTF-16');
+      expect(await world.untilPolled(id)).to.include('renamed.yaml');
+      expect((await world.spec())?.deletion).to.equal(null);
+    }
   });
 
   it('reports binary files and duplicate declarations', async () => {
@@ -522,12 +522,14 @@ describe('syncing with a Git repository', () => {
       world.follow({
         repository: `ssh://git@git.example.com${bare}`,
         sshKeyFile: world.secret('key', 'a key without an end of line'),
-        knownHostsFile: '/run/secrets/known-hosts',
+        knownHostsFile: world.secret('hosts', '\ufeffgit.example.com ssh-ed25519 AAAA\r\n'),
       });
       await world.until(async () => (await world.spec())?.generation === 1);
       const called = readFileSync(join(folder, 'called'), 'utf8').split('\n');
       expect(called).to.include.members(['git@git.example.com', 'StrictHostKeyChecking=yes']);
-      expect(called).to.include.members(['UserKnownHostsFile=/run/secrets/known-hosts', 'none']);
+      expect(called).to.include('none');
+      const [, hosts] = called.find((each) => each.startsWith('UserKnownHostsFile='))!.split('=');
+      expect(readFileSync(hosts!, 'utf8')).to.equal('git.example.com ssh-ed25519 AAAA\n');
       const key = called[called.indexOf('-i') + 1]!;
       expect(statSync(key).mode & 0o777).to.equal(0o600);
       expect(readFileSync(key, 'utf8')).to.equal('a key without an end of line\n');

@@ -29,6 +29,7 @@ import { type Spec } from '../../core/model/spec/spec';
 import { clusterSchema, loadParameterDefinitions } from './definitions';
 import { schemaErrorsToFindings, type SchemaFinding } from './schema-errors';
 import { MAX_YAML_FILE_BYTES, parseYaml, fileTooLargeResult, type YamlParseResult } from './yaml';
+import { decodeText } from '../../core/base/text';
 
 const KIND = 'PostgresCluster';
 /** Hints for common but unsupported values of `kind`. Each hint suggests an alternative. */
@@ -80,43 +81,11 @@ export function decodeDocument(bytes: Buffer | null, path: string): DecodedDocum
   if (bytes === null || bytes.length > MAX_YAML_FILE_BYTES) {
     return { ...fileTooLargeResult(path), text: null };
   }
-  const encoding = detectEncoding(bytes);
-  const text = decode(bytes, encoding);
-  if (text !== null) {
-    return { ...parseDocument(text, path), text: encoding === 'utf-8' ? text : null };
-  }
+  const text = decodeText(bytes);
+  if (text !== null) return { ...parseDocument(text, path), text };
   const hint = 'check that this is the right file, and save it as UTF-8';
   const finding = createFieldError(path, 'the file is not valid UTF-8 text', hint);
   return { document: undefined, findings: [finding], text };
-}
-
-/** Whether the file contains `text`, even if it is not valid in its encoding. */
-export function containsText(bytes: Buffer, text: string): boolean {
-  const encoding = detectEncoding(bytes);
-  return (encoding === 'utf-8' ? bytes : new TextDecoder(encoding).decode(bytes)).includes(text);
-}
-
-function decode(bytes: Buffer, encoding: Encoding): string | null {
-  try {
-    return new TextDecoder(encoding, { fatal: true, ignoreBOM: true }).decode(bytes);
-  } catch (error) {
-    if (error instanceof TypeError) return null;
-    throw error;
-  }
-}
-
-/**
- * The supported file encodings. UTF-16 is included because PowerShell writes files in that
- * encoding.
- */
-type Encoding = 'utf-8' | 'utf-16le' | 'utf-16be';
-
-/** Detects UTF-16 from the byte order mark, or from the zero byte of a leading ASCII character. */
-export function detectEncoding([first = 0, second = 0]: Buffer): Encoding {
-  const isPlain = (byte: number): boolean => byte >= 9 && byte < 127;
-  if ((first === 0xff && second === 0xfe) || (isPlain(first) && second === 0)) return 'utf-16le';
-  if ((first === 0xfe && second === 0xff) || (first === 0 && isPlain(second))) return 'utf-16be';
-  return 'utf-8';
 }
 
 export const parseDocument = (text: string, sourceName: string): YamlParseResult =>

@@ -3,8 +3,9 @@ import { setImmediate as others } from 'node:timers/promises';
 import { OperatingError } from '../../core/base/errors';
 import { type GitFile } from '../../core/reconcile/git/follow';
 import { createFieldError, type ValidationFinding } from '../../core/model/spec/findings';
-import { containsText, decodeDocument } from '../files/documents';
+import { decodeDocument } from '../files/documents';
 import { LINK_MODE, type GitRepository, type GitTreeEntry } from './repository';
+import { decodeText } from '../../core/base/text';
 
 /** A parsed pgswarm file. */
 export interface ParsedGitFile extends GitFile {
@@ -18,7 +19,7 @@ export interface ParsedGitFile extends GitFile {
 
 type Content = Pick<ParsedGitFile, 'cluster' | 'text' | 'document' | 'findings'>;
 
-/** Files containing none of these strings are skipped without parsing. */
+/** Text files containing none of these strings are skipped without parsing. */
 const MARKERS = ['pgswarm.dev/', 'PostgresCluster'];
 /**
  * The number of files to process before yielding to the event loop, so that the operator leader can
@@ -78,8 +79,7 @@ export class GitFileCache {
     await this.#repository.read(
       blobs,
       (blob, content) => {
-        const isOurs = content !== null && MARKERS.some((mark) => containsText(content, mark));
-        if (!isOurs && !forced.has(blob)) return;
+        if (!mayBeOurs(content) && !forced.has(blob)) return;
         bytes += content?.length ?? 0;
         if (bytes <= TEXT_BYTES_MAX) marked.set(blob, content);
       },
@@ -97,6 +97,11 @@ export class GitFileCache {
     }
   }
 }
+
+/** A file that cannot be decoded may be a cluster file, so it is refused instead of skipped. */
+const mayBeOurs = (content: Buffer | null): boolean =>
+  content !== null &&
+  (MARKERS.some((mark) => content.includes(mark)) || decodeText(content) === null);
 
 function sizeLimitError(): OperatingError {
   const text = `the combined size of the files containing ${MARKERS.join(' or ')} exceeds the limit of ${TEXT_BYTES_MAX / 1024 ** 2} MB; set PGSWARM_GIT_PATH to the directory that contains the cluster files`;
@@ -121,7 +126,7 @@ function parseContent(
     return { cluster: null, text: null, document: undefined, findings: [finding] };
   }
   const { text, document, findings } = decodeDocument(content, path);
-  if (!isForeign(document, content)) {
+  if (!isForeign(document, text)) {
     return { cluster: extractClusterName(document), text, document, findings };
   }
   // The file of an existing cluster is refused instead of ignored.
@@ -135,8 +140,8 @@ function parseContent(
 }
 
 /** Whether the file belongs to a different tool. Crunchy's operator uses the same `kind`. */
-function isForeign(document: unknown, content: Buffer | null): boolean {
-  if (document === undefined) return content !== null && !containsText(content, 'pgswarm.dev/');
+function isForeign(document: unknown, text: string | null): boolean {
+  if (document === undefined) return text?.includes('pgswarm.dev/') === false;
   const { apiVersion, kind } = (document ?? {}) as Record<string, unknown>;
   return typeof apiVersion === 'string'
     ? !apiVersion.includes('pgswarm')

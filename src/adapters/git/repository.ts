@@ -12,6 +12,7 @@ import { MAX_YAML_FILE_BYTES } from '../files/yaml';
 import { GitBlobReader } from './blob-reader';
 import { isCorruptRepositoryError } from './failures';
 import { runGitPredicate, runGit, type GitOptions } from './git';
+import { requireText } from '../../core/base/text';
 
 export interface GitTreeEntry {
   readonly path: string;
@@ -278,20 +279,25 @@ export class GitRepository {
   }
 
   /**
-   * Builds the ssh command. The command uses a private copy of the key, because ssh rejects a key
-   * file that other users can read, that has CRLF line endings or that lacks a final newline.
+   * Returns the path of a private copy. ssh rejects a key file that other users can read, that has
+   * CRLF line endings or that lacks a final newline, and it misreads a byte order mark.
    */
+  async #copySecret(file: string, name: string): Promise<string> {
+    const path = join(this.#directories.run, name);
+    const text = (await readGitSecretFile(file)).replaceAll('\r\n', '\n').trim();
+    await writeFile(path, `${text}\n`, { mode: 0o600 });
+    await chmod(path, 0o600);
+    return path;
+  }
+
   async #sshCommand(): Promise<string> {
     const { repository, sshKeyFile, knownHostsFile } = this.#settings;
     if (!isSshRepository(repository) || sshKeyFile === null || knownHostsFile === null) {
       return 'false';
     }
-    const key = join(this.#directories.run, 'ssh-key');
-    const text = (await readGitSecretFile(sshKeyFile)).replaceAll('\r\n', '\n').trim();
-    await writeFile(key, `${text}\n`, { mode: 0o600 });
-    await chmod(key, 0o600);
+    const key = await this.#copySecret(sshKeyFile, 'ssh-key');
     const options = [
-      `UserKnownHostsFile=${knownHostsFile}`,
+      `UserKnownHostsFile=${await this.#copySecret(knownHostsFile, 'known-hosts')}`,
       'StrictHostKeyChecking=yes',
       'IdentitiesOnly=yes',
       'BatchMode=yes',
@@ -320,10 +326,9 @@ const configToEnvironment = (
 
 /** Reads a mounted Docker secret. */
 export async function readGitSecretFile(path: string): Promise<string> {
-  try {
-    return await readFile(path, 'utf8');
-  } catch (error) {
+  const bytes = await readFile(path).catch((error: unknown) => {
     const text = `could not read the secret ${path}: ${errorMessage(error)}; check that the secret is attached to the operator service`;
     throw new OperatingError('transient', 'GitSecretMissing', text);
-  }
+  });
+  return requireText(bytes, `the secret ${path}`, 'GitSecretMissing');
 }

@@ -291,7 +291,7 @@ async function reconcileSubscription(
   if (foreign !== null) return { problem: foreign };
   if (passwordOf(from.passwordSecret) === null) {
     return {
-      problem: `the Docker secret ${from.passwordSecret} is not mounted in the container yet`,
+      problem: `the Docker secret ${from.passwordSecret} is not mounted in the container yet, or contains no password in UTF-8`,
     };
   }
   try {

@@ -4,7 +4,7 @@ import { errorMessage } from '../../core/base/errors';
 import { OFF_SITE_CREDENTIALS_FILE } from '../../core/base/names';
 import { parseOffSiteSecret } from '../../core/backups/off-site/secret';
 import { type Log } from '../log';
-import { readTextFileIfExists } from '../postgres/durable-files';
+import { readSecretIfMounted } from '../files/secret-file';
 import type * as Azure from './azure-store';
 import type * as Client from './s3-client';
 import type * as Sftp from './sftp-store';
@@ -25,7 +25,8 @@ export async function preloadStoreClient(
   log: Pick<Log, 'warn'>,
 ): Promise<void> {
   try {
-    const secret = await readTextFileIfExists(join(secretsDirectory, OFF_SITE_CREDENTIALS_FILE));
+    const file = join(secretsDirectory, OFF_SITE_CREDENTIALS_FILE);
+    const secret = await readSecretIfMounted(file, 'the off-site secret');
     if (secret === null) return;
     const { accessKeyId, accountKey, sasToken, password, privateKey } = parseOffSiteSecret(secret);
     if (accessKeyId !== null) loadS3Client();

@@ -30,6 +30,7 @@ import {
 } from './encryption';
 import { loadAzureStore, loadSftpStore } from './client-loader';
 import { type Permitted } from '../../core/backups/retention/permit';
+import { requireText } from '../../core/base/text';
 
 export interface OffSiteRepositoryOptions {
   readonly spec: RemoteArchiveSpec;
@@ -164,15 +165,15 @@ export async function openOffSiteRepository({
   volume,
 }: OffSiteRepositoryOptions): Promise<OffSiteRepository> {
   const file = join(secretsDirectory, OFF_SITE_CREDENTIALS_FILE);
-  const text = await readFile(file, 'utf8').catch((error: unknown) => {
-    const secret = `the Docker secret ${spec.secret} for \`archive.remote\``;
+  const secret = `the Docker secret ${spec.secret} for \`archive.remote\``;
+  const bytes = await readFile(file).catch((error: unknown) => {
     const message =
       (error as NodeJS.ErrnoException).code === 'ENOENT'
         ? `${secret} is not mounted in this container yet`
         : `could not read ${secret}: ${errorMessage(error)}`;
     throw new OperatingError('transient', 'RemoteSecretMissing', message, error);
   });
-  const keys = parseOffSiteSecret(text);
+  const keys = parseOffSiteSecret(requireText(bytes, secret, 'RemoteSecretUnusable'));
   return new OffSiteRepository(
     openObjectStore(spec, keys) ?? new FileSystemStore(volume),
     keys.encryption,

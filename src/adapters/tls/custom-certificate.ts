@@ -1,8 +1,9 @@
 /** Loads a user-supplied certificate chain and private key from one PEM file in a Docker secret. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { errorMessage, OperatingError } from '../../core/base/errors';
 import { tlsFilePaths, type TlsFiles } from './certificates';
+import { readSecretIfMounted } from '../files/secret-file';
 
 const BLOCK = /-----BEGIN ([A-Z0-9 ]+)-----[^-]+-----END \1-----/g;
 
@@ -19,10 +20,7 @@ export async function loadCustomCertificate(
   file: string,
   directory: string,
 ): Promise<CustomCertificate | null> {
-  const text = await readFile(file, 'utf8').catch((error: unknown) => {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
-    throw error;
-  });
+  const text = await readSecretIfMounted(file, 'the secret in `tls.secret`');
   if (text === null) return null;
   const { chain, key } = parsePemBundle(text);
   const files = tlsFilePaths(directory);

@@ -25,6 +25,7 @@ import {
 import { formatByteCount } from '../text/quantity-text';
 import { type ObjectStore } from '../../adapters/stores/object-store';
 import { checkObjectStore, type StoreCheckResult } from '../../adapters/stores/store-contract';
+import { requireText } from '../../core/base/text';
 
 export interface ListOffSiteBackupsOptions {
   readonly output?: OutputFormat;
@@ -55,13 +56,13 @@ export async function run(
     output.note('To download a dump, specify both --download and --to.');
     return EXIT_USAGE;
   }
-  const secret = await readFile(keyFile, 'utf8').catch((error: unknown) => {
+  const secret = await readFile(keyFile).catch((error: unknown) => {
     throw createCommandError(
       'KeyFileUnreadable',
       `Could not read the key file: ${errorMessage(error)}`,
     );
   });
-  const keys = parseOffSiteSecret(secret);
+  const keys = parseOffSiteSecret(requireText(secret, keyFile));
   const store =
     file === undefined
       ? new FileSystemStore(options.directory ?? '')

@@ -3,12 +3,12 @@
  * a command-line argument.
  */
 import { open, readFile, rm } from 'node:fs/promises';
-import { detectEncoding } from '../../adapters/files/documents';
 import { decryptRecoveryFile, parseRecoveryFile } from '../../adapters/files/recovery-file';
 import { errorMessage, hasErrorCode } from '../../core/base/errors';
 import { type RecoveryFileContents } from '../../core/availability/recovery-files/contents';
 import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
+import { decodePassword, requireText } from '../../core/base/text';
 
 const MIN_PASSPHRASE_LENGTH = 12;
 
@@ -48,13 +48,17 @@ export async function openRecoveryFile(
   path: string,
   passphraseFile: string | undefined,
 ): Promise<RecoveryFileContents> {
-  const encrypted = parseRecoveryFile((await readLocalFile(path)).toString());
-  const { text, undecoded } = await readPassphrase(ports, passphraseFile);
+  const encrypted = parseRecoveryFile(requireText(await readLocalFile(path), path));
+  if (passphraseFile === undefined) {
+    return decryptRecoveryFile(encrypted, await prompt(ports, 'Passphrase: '));
+  }
+  const bytes = await readLocalFile(passphraseFile);
   try {
-    return decryptRecoveryFile(encrypted, text);
+    // Releases before 0.6.0 encrypted with this text, even if it had a BOM or was not UTF-8.
+    return decryptRecoveryFile(encrypted, bytes.toString().replace(/[\r\n]+$/, ''));
   } catch (error) {
-    if (text === undecoded || !hasErrorCode(error, 'WrongPassphrase')) throw error;
-    return decryptRecoveryFile(encrypted, undecoded);
+    if (!hasErrorCode(error, 'WrongPassphrase')) throw error;
+    return decryptRecoveryFile(encrypted, decodePassword(bytes, passphraseFile));
   }
 }
 
@@ -62,7 +66,10 @@ export async function readNewPassphrase(
   ports: CliPorts,
   file: string | undefined,
 ): Promise<string> {
-  const { text: passphrase } = await readPassphrase(ports, file);
+  const passphrase =
+    file === undefined
+      ? await prompt(ports, 'Passphrase: ')
+      : decodePassword(await readLocalFile(file), file);
   if (passphrase.length < MIN_PASSPHRASE_LENGTH) {
     throw createCommandError(
       'PassphraseRefused',
@@ -73,21 +80,6 @@ export async function readNewPassphrase(
     throw createCommandError('PassphraseRefused', 'The passphrases do not match.');
   }
   return passphrase;
-}
-
-/** Before 0.6.0, files were encrypted with `undecoded`, which is read as UTF-8 and keeps a BOM. */
-async function readPassphrase(
-  ports: CliPorts,
-  file: string | undefined,
-): Promise<{ readonly text: string; readonly undecoded: string }> {
-  if (file === undefined) {
-    const text = await prompt(ports, 'Passphrase: ');
-    return { text, undecoded: text };
-  }
-  const bytes = await readLocalFile(file);
-  const trim = (line: string): string => line.replace(/[\r\n]+$/, '');
-  const text = new TextDecoder(detectEncoding(bytes)).decode(bytes);
-  return { text: trim(text), undecoded: trim(bytes.toString()) };
 }
 
 async function prompt({ output }: CliPorts, question: string): Promise<string> {

@@ -11,6 +11,7 @@ import { listClusterNames, loadCluster } from '../cluster';
 import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
+import { requireText } from '../../core/base/text';
 
 /** An export must also work while the operators are in trouble, so a failure is only reported. */
 export async function loadRunningClusters(ports: CliPorts): Promise<readonly ClusterView[]> {
@@ -42,7 +43,9 @@ export function verifyOffSiteKeys(
     return;
   }
   const needed = store.oldKeyItems === 0 ? store.keyTags.slice(0, 1) : store.keyTags;
-  const { encryption } = parseOffSiteSecret(Buffer.from(included, 'base64').toString());
+  const { encryption } = parseOffSiteSecret(
+    requireText(Buffer.from(included, 'base64'), `your copy of ${name}`),
+  );
   const ids = encryption.map(computeEncryptionKeyId);
   if (needed.every((tag) => ids.some((id) => id.startsWith(tag)))) return;
   throw createCommandError(

@@ -172,6 +172,7 @@ type ConditionReason =
   | 'PasswordExpired'
   | 'PasswordMissing'
   | 'PasswordRefused'
+  | 'NotUtf8'
   | 'PathEmpty'
   | 'PeerSilent'
   | 'PeerUnknown'

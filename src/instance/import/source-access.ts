@@ -16,6 +16,7 @@ import {
 } from '../../core/migration/import/source-address';
 import { IMPORT_SECRET_FILE } from '../../core/base/names';
 import { type InstanceEnvironment } from '../environment';
+import { readSecretIfMounted } from '../../adapters/files/secret-file';
 
 export interface SourceAccess {
   readonly address: SourceAddress;
@@ -30,7 +31,8 @@ const credentialFiles = ({ runDirectory }: Directories): SourceCredentialFiles =
 });
 
 export async function readSourceAddress(directories: Directories): Promise<SourceAddress> {
-  const secret = await readTextFileIfExists(join(directories.secretsDirectory, IMPORT_SECRET_FILE));
+  const file = join(directories.secretsDirectory, IMPORT_SECRET_FILE);
+  const secret = await readSecretIfMounted(file, 'the import secret');
   if (secret === null) {
     throw new OperatingError('transient', 'SecretMissing', 'the import secret is not mounted yet');
   }

@@ -3,14 +3,12 @@
  * catch manual changes. It runs as a worker, because creating an extension can be slow. On a
  * standby, it only ends the sessions of removed roles.
  */
-import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { deriveRolePassword } from '../../adapters/keys';
 import { reconcileDeclaredObjects } from '../../adapters/postgres/declared-objects';
 import { endLockedSessions } from '../../adapters/postgres/declared-record';
 import { withLocalConnection } from '../../adapters/postgres/local-connection';
 import { ensureLoginRoles } from '../../adapters/postgres/logins';
-import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
 import { type Log } from '../../adapters/log';
 import {
   describeDeclaringCluster,
@@ -25,6 +23,7 @@ import { type LocalState } from '../local-state';
 import { type LocalPostgres } from './local-postgres';
 import { workerInterval } from '../workers/interval';
 import { type Worker } from '../workers/worker';
+import { readPasswordSecrets } from './password-secrets';
 
 const POLL_INTERVAL_MS = 500;
 const RECONCILE_INTERVAL_MS = workerInterval(20_000);
@@ -40,13 +39,6 @@ export interface DeclaredObjectsReconcilerOptions {
   readonly postgres: LocalPostgres;
   readonly log: Log;
 }
-
-/**
- * Strips the trailing newline that editors and `echo` add, and normalizes the password as clients
- * do (RFC 4013).
- */
-export const normalizePasswordSecret = (secret: string): string =>
-  secret.replace(/\r?\n$/, '').normalize('NFKC');
 
 export class DeclaredObjectsReconciler implements Worker {
   readonly name = 'declared-objects';
@@ -104,14 +96,19 @@ export class DeclaredObjectsReconciler implements Worker {
   async #reconcile(settings: InstanceSettings, cluster: DeclaringCluster): Promise<void> {
     const { machine, secrets, binDirectory, state, log } = this.#options;
     const { roles = [], databases = [], logins = {} } = settings;
-    const own = await this.#readPasswordSecrets(roles);
+    const { passwords: own, problems } = await readPasswordSecrets(
+      this.#options.secretsDirectory,
+      roles.flatMap(({ name, passwordSecret: secret }) =>
+        secret === undefined ? [] : { key: name, secret, file: rolePasswordFileName(name) },
+      ),
+    );
     const passwordOf = (role: string, number?: number): string =>
       own.get(role) ?? deriveRolePassword(secrets.control, role, number);
     const shouldSkipPassword = ({ name, passwordSecret }: RoleSpec): boolean =>
       Object.hasOwn(logins, name) || (passwordSecret !== undefined && !own.has(name));
     const { done, ...declared } = await reconcileDeclaredObjects(machine, {
-      // Skip passwords that were changed with `pgswarm password`, and passwords whose secret will
-      // not be mounted until the container is replaced.
+      // Skip passwords that were changed with `pgswarm password`, and passwords whose secret is
+      // not text or will not be mounted until the container is replaced.
       roles: roles.map((role) => (shouldSkipPassword(role) ? { ...role, password: 'none' } : role)),
       databases,
       passwordOf,
@@ -121,7 +118,7 @@ export class DeclaredObjectsReconciler implements Worker {
       keepsPasswords: settings.inheritedPasswords !== undefined,
     });
     const changed = await ensureLoginRoles(machine, logins, passwordOf);
-    const problem = declared.problem ?? changed.problem;
+    const problem = declared.problem ?? changed.problem ?? problems[0] ?? null;
     const passwordsChanged = [...declared.passwordsChanged, ...changed.passwordsChanged];
     if (done.length > 0) {
       log.info('Updated roles and databases to match the cluster file', { done });
@@ -130,20 +127,5 @@ export class DeclaredObjectsReconciler implements Worker {
       log.warn('Could not reconcile a role or database declared in the cluster file', { problem });
     }
     state.set({ declared: { ...declared, settings, problem, passwordsChanged } });
-  }
-
-  /** Passwords by role name, omitting roles whose secret is not yet mounted. */
-  async #readPasswordSecrets(roles: readonly RoleSpec[]): Promise<ReadonlyMap<string, string>> {
-    const { secretsDirectory } = this.#options;
-    const found = await Promise.all(
-      roles
-        .filter(({ passwordSecret }) => passwordSecret !== undefined)
-        .map(async ({ name }) => {
-          const text =
-            (await readTextFileIfExists(join(secretsDirectory, rolePasswordFileName(name)))) ?? '';
-          return [name, normalizePasswordSecret(text)] as const;
-        }),
-    );
-    return new Map(found.filter(([, password]) => password !== ''));
   }
 }

@@ -3,14 +3,12 @@
  * Runs after spec changes and periodically, because users can alter them and publishers can become
  * unavailable.
  */
-import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { type Log } from '../../adapters/log';
 import {
   haveSynchronousStandbysCaughtUp,
   removeApplyWorkerPassfiles,
 } from '../../adapters/postgres/apply-workers';
-import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
 import { ensurePublications } from '../../adapters/postgres/publications';
 import {
   ensureSubscriptions,
@@ -27,7 +25,7 @@ import {
 } from '../../core/model/protocol';
 import { readInheritedSubscriptions } from '../restore/inherited-subscriptions';
 import { type LocalState } from '../local-state';
-import { normalizePasswordSecret } from './declared-objects-reconciler';
+import { readPasswordSecrets, type Passwords } from './password-secrets';
 import { type LocalPostgres } from './local-postgres';
 import { workerInterval } from '../workers/interval';
 import { type Worker } from '../workers/worker';
@@ -136,7 +134,7 @@ export class LogicalReplicationReconciler implements Worker {
     const { cluster, machine, state } = this.#options;
     // Results from an earlier term as primary would be stale after the next promotion.
     if (state.values.logical !== null) state.set({ logical: null });
-    const passwords = await this.#passwords(desired);
+    const { passwords } = await this.#passwords(desired);
     const passwordOf = (secret: string): string | null => passwords.get(secret) ?? null;
     await writeSubscriptionPassfiles(
       { cluster, passfile: machine.passfile, systemIdentifier },
@@ -159,7 +157,7 @@ export class LogicalReplicationReconciler implements Worker {
       if (state.values.logical !== null) state.set({ logical: null });
       return true;
     }
-    const passwords = await this.#passwords(desired);
+    const { passwords, problems } = await this.#passwords(desired);
     const subscribed = await ensureSubscriptions(subscriber, {
       subscriptions: desired.subscriptions,
       inherited: await readInheritedSubscriptions(this.#options.directory),
@@ -171,7 +169,7 @@ export class LogicalReplicationReconciler implements Worker {
     if (done.length > 0) {
       log.info('Updated publications and subscriptions to match the cluster file', { done });
     }
-    const [problem = null] = [...published.problems, ...subscribed.problems];
+    const [problem = null] = [...problems, ...published.problems, ...subscribed.problems];
     const subscriptions = this.#hideTransientProblems(subscribed.subscriptions);
     const tables = published.withoutIdentity;
     const withoutIdentity = { count: tables.length, names: tables.slice(0, MAX_LISTED_NAMES) };
@@ -203,18 +201,15 @@ export class LogicalReplicationReconciler implements Worker {
     });
   }
 
-  /** Passwords by secret name, omitting secrets that are not yet mounted. */
-  async #passwords({
-    subscriptions,
-  }: LogicalReplicationSettings): Promise<ReadonlyMap<string, string>> {
-    const { secretsDirectory } = this.#options;
-    const secrets = new Set(subscriptions.map(({ from }) => from.passwordSecret));
-    const found = await Promise.all(
-      [...secrets].map(async (secret) => {
-        const path = join(secretsDirectory, subscriptionPasswordFile(secret));
-        return [secret, normalizePasswordSecret((await readTextFileIfExists(path)) ?? '')] as const;
-      }),
+  /** Reads the passwords, by secret name. */
+  async #passwords({ subscriptions }: LogicalReplicationSettings): Promise<Passwords> {
+    return await readPasswordSecrets(
+      this.#options.secretsDirectory,
+      subscriptions.map(({ from: { passwordSecret: secret } }) => ({
+        key: secret,
+        secret,
+        file: subscriptionPasswordFile(secret),
+      })),
     );
-    return new Map(found.filter(([, password]) => password !== ''));
   }
 }

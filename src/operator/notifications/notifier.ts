@@ -25,6 +25,7 @@ import { MAX_GROUP_SIZE } from '../../core/reporting/notifications/payloads';
 import { parseReceivers, type Receiver } from '../../core/reporting/notifications/receivers';
 import { type Clock, type Store } from '../../core/model/ports';
 import { Channel, deliver } from './channel';
+import { requireText } from '../../core/base/text';
 
 const CHECK_INTERVAL_MS = 5000;
 /** Shorter than the CLI's timeout for a request to the operator. */
@@ -46,7 +47,7 @@ export interface TestResult {
 /** Returns the receivers in the file, or a description of why it cannot be used. */
 export function readReceivers(file: string): readonly Receiver[] | string {
   try {
-    return parseReceivers(readFileSync(file, 'utf8'));
+    return parseReceivers(requireText(readFileSync(file), file));
   } catch (error) {
     return errorMessage(error);
   }

@@ -477,16 +477,18 @@ describe('documents', () => {
       }
     });
 
-    it('reads UTF-16, as PowerShell writes it', () => {
+    it('refuses UTF-16, but reads UTF-8 with a byte order mark and Windows line ends', () => {
       const text = `# f\u00fcr uns\n${HEAD}${SPEC}`;
       const little = Buffer.from(`\ufeff${text}`, 'utf16le');
       const { document } = parseDocument(text, 'a.yaml');
       const forms = [little, Buffer.from(little).swap16(), little.subarray(2)];
+      const path = join(folder, 'windows.yaml');
       for (const bytes of forms) {
-        const path = join(folder, 'utf16.yaml');
         writeFileSync(path, bytes);
-        expect(readDocument(path)).to.deep.include({ document, findings: [] });
+        expect(messages(path)).to.deep.equal(['the file is not valid UTF-8 text']);
       }
+      writeFileSync(path, `\ufeff${text.replaceAll('\n', '\r\n')}`);
+      expect(readDocument(path)).to.deep.include({ document, findings: [] });
     });
 
     it('refuses a large file without parsing it', () => {

@@ -257,7 +257,7 @@ describe('the recovery file', function () {
   });
 
   for (const encoding of ['utf8', 'utf16le'] as const) {
-    it(`opens with a passphrase file in ${encoding} with a BOM, even if 0.5.0 misread that file`, async () => {
+    it(`opens with a passphrase file in ${encoding} with a BOM, which 0.5.0 misread`, async () => {
       const bytes = Buffer.from(`\uFEFF${PASSPHRASE}\r\n`, encoding);
       writeFileSync(join(directory, 'passphrase'), bytes);
       const contents = decryptRecoveryFile(
@@ -266,10 +266,12 @@ describe('the recovery file', function () {
       );
       const misread = bytes.toString().replace(/[\r\n]+$/, '');
       writeFileSync(join(directory, 'old'), encryptRecoveryFile(contents, misread));
-      for (const file of ['FIXTURE', 'DIR/old']) {
-        const line = `recovery-file show ${file} --passphrase-file DIR/passphrase`;
-        expect(await pgswarm(line, null)).to.match(/^0: /);
-      }
+      const show = (file: string): Promise<string> =>
+        pgswarm(`recovery-file show ${file} --passphrase-file DIR/passphrase`, null);
+      expect(await show('DIR/old')).to.match(/^0: /);
+      expect(await show('FIXTURE')).to.match(
+        encoding === 'utf8' ? /^0: / : /passphrase is not valid UTF-8 text; save it as UTF-8/,
+      );
     });
   }
 });

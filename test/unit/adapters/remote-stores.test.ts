@@ -41,7 +41,9 @@ describe('the off-site secret', () => {
   it('may be written in several ways', () => {
     const ways = [
       `encryption-key = ${hex}\naccess-key-id = AK\nsecret-access-key = a=b/c+\n`,
-      `\uFEFF# off site\r\n[default]\r\naws_access_key_id=AK\r\naws_secret_access_key="a=b/c+"\r\nENCRYPTION_KEY: ${KEY.toString('base64')}`,
+      `# off site\r\n[default]\r\naws_access_key_id=AK\r\naws_secret_access_key="a=b/c+"\r\nENCRYPTION_KEY: ${KEY.toString('base64')}`,
+      `encryption-key = ${hex} # 2026\naccess-key-id = AK # prod\nsecret-access-key = "a=b/c+" ; old`,
+      `encryption-key = ${KEY.toString('base64')} # 2026\nexport AWS_ACCESS_KEY_ID=AK\nexport AWS_SECRET_ACCESS_KEY='a=b/c+'\nregion = eu\naws_account_id = 1`,
       `Encryption Key = ${hex.toUpperCase()}\n\nAccess Key ID: AK\nSecret Access Key: a=b/c+`,
     ];
     for (const text of ways) {
@@ -49,6 +51,24 @@ describe('the off-site secret', () => {
       expect(encryption.map((key) => key.equals(KEY))).to.deep.equal([true]);
       expect([accessKeyId, secretAccessKey]).to.deep.equal(['AK', 'a=b/c+']);
     }
+  });
+
+  it('keeps a number sign in a password and in an encryption key', () => {
+    const phrase = `${'a'.repeat(40)} # bcA`;
+    const { encryption, password } = parseOffSiteSecret(
+      `encryption-key = ${phrase}\npassword = a #b`,
+    );
+    expect([encryption, password]).to.deep.equal([[Buffer.from(phrase, 'base64')], 'a #b']);
+  });
+
+  it('is rejected with a misspelled name or several profiles', () => {
+    const parse = (lines: string) => () => parseOffSiteSecret(`encryption-key = ${hex}\n${lines}`);
+    expect(parse(`encrytion-key = ${hex}`)).to.throw(
+      'line 2 has an unknown name (did you mean `encryption-key`?)',
+    );
+    expect(parse('[a]\naws_access_key_id = A\n[b]\naws_access_key_id = B')).to.throw(
+      'several values for `access-key-id`',
+    );
   });
 
   it('is rejected without a valid key, and the error reveals no values', () => {

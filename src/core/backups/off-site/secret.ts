@@ -4,6 +4,7 @@
  * directly from an AWS credentials file.
  */
 import { OperatingError } from '../../base/errors';
+import { findClosestMatch } from '../../base/suggestions';
 
 export interface OffSiteCredentials {
   /**
@@ -30,23 +31,36 @@ export interface OffSiteCredentials {
 const PRIVATE_KEY = /-----BEGIN ([A-Z ]*PRIVATE KEY)-----.*?-----END \1-----/s;
 const KEY_BYTES = 32;
 const LINE = /^\s*([A-Za-z][\w -]*?)\s*[=:]\s*(.*?)\s*$/;
+/** The values of these settings have no spaces, so a comment can follow them. */
+const WORD_SETTINGS = [
+  'access-key-id',
+  'secret-access-key',
+  'session-token',
+  'account-key',
+  'sas-token',
+  'proxy',
+];
+/** `account-id` is unused, but it occurs in AWS credentials files and resembles `account-key`. */
+const SETTINGS = [...WORD_SETTINGS, 'encryption-key', 'password', 'passphrase', 'account-id'];
+
+interface Setting {
+  readonly name: string;
+  readonly value: string;
+}
 
 /**
  * Parses the off-site secret, and throws if it is invalid. Error messages never include secret
  * values.
  */
 export function parseOffSiteSecret(text: string): OffSiteCredentials {
-  const values = text
-    .replace(/^\uFEFF/, '')
-    .split(/\r\n|\r|\n/)
-    .flatMap((line) => {
-      if (/^\s*([#;[]|$)/.test(line)) return [];
-      const [, name = '', value = ''] = LINE.exec(line) ?? [];
-      const plain = name.toLowerCase().replaceAll(/[ _]/g, '-').replace(/^aws-/, '');
-      return [{ name: plain, value: value.replace(/^(["'])(.*)\1$/, '$2') }];
-    });
+  const settings = text.split(/\r\n|\r|\n/).flatMap(parseLine);
   const valuesOf = (name: string): readonly string[] =>
-    values.filter((each) => each.name === name && each.value !== '').map(({ value }) => value);
+    settings.filter((each) => each.name === name).map(({ value }) => value);
+  const valueOf = (name: string): string | undefined => {
+    const [value, ...others] = new Set(valuesOf(name));
+    if (others.length === 0) return value;
+    throw invalidSecretError(`it has several values for \`${name}\` (keep only one profile)`);
+  };
   const encryption = valuesOf('encryption-key').map(parseKey);
   if (encryption.length === 0) {
     throw invalidSecretError(
@@ -54,21 +68,38 @@ export function parseOffSiteSecret(text: string): OffSiteCredentials {
     );
   }
   const optional = {
-    accountKey: valuesOf('account-key')[0],
-    sasToken: valuesOf('sas-token')[0],
-    password: valuesOf('password')[0],
-    passphrase: valuesOf('passphrase')[0],
+    accountKey: valueOf('account-key'),
+    sasToken: valueOf('sas-token'),
+    password: valueOf('password'),
+    passphrase: valueOf('passphrase'),
     privateKey: PRIVATE_KEY.exec(text)?.[0].replaceAll(/[ \t]*(\r\n|\r|\n)[ \t]*/g, '\n'),
   };
   return {
     ...Object.fromEntries(Object.entries(optional).filter(([, value]) => value !== undefined)),
     encryption,
-    accessKeyId: valuesOf('access-key-id')[0] ?? null,
-    secretAccessKey: valuesOf('secret-access-key')[0] ?? null,
-    sessionToken: valuesOf('session-token')[0] ?? null,
+    accessKeyId: valueOf('access-key-id') ?? null,
+    secretAccessKey: valueOf('secret-access-key') ?? null,
+    sessionToken: valueOf('session-token') ?? null,
     ...parseCertificates(text),
-    ...parseProxy(valuesOf('proxy')[0]),
+    ...parseProxy(valueOf('proxy')),
   };
+}
+
+/** Ignores unrelated settings, such as `region`, but refuses a name that seems to be misspelled. */
+function parseLine(line: string, index: number): readonly Setting[] {
+  const [, label = '', text = ''] = LINE.exec(line) ?? [];
+  const name = label
+    .toLowerCase()
+    .replaceAll(/[ _]/g, '-')
+    .replace(/^(export-)?aws-/, '');
+  const plain = WORD_SETTINGS.includes(name) ? text.replace(/\s+[#;].*/, '') : text;
+  const value = plain.replace(/^(["'])(.*)\1$/, '$2');
+  // The last line of a PEM block can end in one or two equals signs.
+  if (value === '' || text === '=') return [];
+  if (SETTINGS.includes(name)) return [{ name, value }];
+  const meant = findClosestMatch(name, SETTINGS);
+  if (meant === null) return [];
+  throw invalidSecretError(`line ${index + 1} has an unknown name (did you mean \`${meant}\`?)`);
 }
 
 function parseCertificates(text: string): Pick<OffSiteCredentials, 'caCertificates'> {
@@ -94,9 +125,10 @@ function parseProxy(proxy: string | undefined): Pick<OffSiteCredentials, 'proxy'
   throw invalidSecretError('`proxy` must be a URL such as http://proxy.example.com:3128');
 }
 
+/** A comment is not removed from Base64, in which its letters could be part of an existing key. */
 function parseKey(text: string): Buffer {
-  const isHexadecimal = new RegExp(`^[0-9a-f]{${KEY_BYTES * 2}}$`, 'i').test(text);
-  const key = Buffer.from(text, isHexadecimal ? 'hex' : 'base64');
+  const digits = new RegExp(`^([0-9a-f]{${KEY_BYTES * 2}})(\\s+[#;].*)?$`, 'i').exec(text)?.[1];
+  const key = digits === undefined ? Buffer.from(text, 'base64') : Buffer.from(digits, 'hex');
   if (key.length === KEY_BYTES) return key;
   throw invalidSecretError(
     `encryption-key must be ${KEY_BYTES} bytes long, not ${key.length} (generate a key with \`openssl rand -base64 32\`)`,

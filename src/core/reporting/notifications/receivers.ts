@@ -22,13 +22,12 @@ export function parseReceivers(text: string): readonly Receiver[] | string {
   if (proxy !== undefined && !isProxyUrl(proxy)) {
     return 'the proxy must be a URL such as http://proxy.example.com:3128';
   }
-  const plain = text.replace(/^\uFEFF/, '');
-  const caCertificates = plain
+  const caCertificates = text
     .match(CERTIFICATE)
     ?.join('\n')
     .replaceAll(/^[ \t]+/gm, '');
   // The line breaks stay, because messages name line numbers.
-  const lines = plain
+  const lines = text
     .replaceAll(CERTIFICATE, (block) => block.replaceAll(/.+/g, ''))
     .replace(PROXY_LINE, '');
   const receivers = parseReceiverLines(lines, proxy === undefined ? {} : { proxy });

@@ -332,8 +332,8 @@ describe('the notifier', () => {
 });
 
 describe('the list of receivers', () => {
-  it('may have a byte order mark, Windows line ends, comments and capitals', () => {
-    const text = '\uFEFF# on call\r\n\r\n  Slack\thttps://example.test/a#b # team\r\n';
+  it('may have Windows line ends, comments and capitals', () => {
+    const text = '# on call\r\n\r\n  Slack\thttps://example.test/a#b # team\r\n';
     expect(parseReceivers(text)).to.deep.equal([
       { kind: 'slack', url: 'https://example.test/a#b', name: 'slack at example.test (line 3)' },
     ]);
