@@ -1,7 +1,5 @@
 /** Moves a standby to the storage declared in the spec. Used by `pgswarm reclone`. */
-import { describeStrandedBackup } from '../../core/backups/earlier-systems/earlier-backups';
-import { isOfferedToPeers, listUnsharedEarlierBackups } from '../../core/model/unshared-backups';
-import { type ClusterView, type ServerView } from '../../core/model/situation';
+import { type ServerView } from '../../core/model/situation';
 import { type ServerSpec, type Spec } from '../../core/model/spec/spec';
 import { type ClusterState } from '../../core/model/state';
 import { getStorageMoveTarget, recordedStorage } from '../../core/swarm/storage/active';
@@ -11,7 +9,12 @@ import {
   volumeSource,
 } from '../../core/model/storage-location';
 import { beginStorageMove } from '../../core/reconcile/transitions/storage';
-import { findUncopiedFiles } from '../../core/availability/membership/removal';
+import {
+  describeArchiveLoss,
+  findArchiveLoss,
+  isTemporaryLoss,
+  type ArchiveLoss,
+} from '../../core/availability/membership/archive-loss';
 import { findPendingNode } from '../../core/swarm/servers/placement';
 import { loadCluster, type LoadedCluster } from '../cluster';
 import { waitForCluster } from '../wait';
@@ -99,46 +102,29 @@ export async function awaitArchiveCopies(
   cluster: string,
   name: string,
 ): Promise<void> {
-  const findUncopied = ({ view }: LoadedCluster): string | null => {
-    const { servers } = view;
-    const own = servers.find((each) => each.name === name);
-    const others = servers.filter((each) => each !== own);
-    if (own === undefined) return null;
-    const isBeingCopied = listUnsharedEarlierBackups(own, view).some((each) =>
-      isOfferedToPeers(own, each),
-    );
-    return (
-      findUncopiedFiles(own, others) ?? (isBeingCopied ? describeStrandedBackup(own, view) : null)
-    );
+  const find = ({ view }: LoadedCluster): ArchiveLoss | null => {
+    const server = view.servers.find((each) => each.name === name);
+    return server === undefined ? { kind: 'unknown' } : findArchiveLoss(server, view);
   };
   const deadlineMs = ports.clock.monotonicMs() + COPY_WAIT_MS;
   const last = await waitForCluster(ports, {
     cluster,
     seconds: (2 * COPY_WAIT_MS) / 1000,
     goalDescription: `the other servers to copy the archive of ${name}`,
-    isReached: (known) => findUncopied(known) === null || ports.clock.monotonicMs() >= deadlineMs,
+    isReached: (known) => !isTemporaryLoss(find(known)) || ports.clock.monotonicMs() >= deadlineMs,
     refused: () => null,
   });
-  warnAboutStrandedBackup(ports, last.view, name);
-  const { servers } = last.view;
-  const isUnknown = servers.find((each) => each.name === name)?.report?.archive == null;
-  const uncopied = findUncopied(last) ?? (isUnknown ? 'its archive could not be checked' : null);
-  if (uncopied === null) return;
-  const working = servers.filter(hasWorkingArchive);
-  if (working.length > 1 && working.some((each) => each.name === name)) {
-    const text = `Could not move the archive of ${name} yet: ${uncopied}. The other servers continue to copy its files, so repeat the command later.`;
+  const loss = find(last);
+  if (loss === null) return;
+  const because = describeArchiveLoss(loss, last.view);
+  const working = last.view.servers.filter(hasWorkingArchive);
+  if (isTemporaryLoss(loss) && working.length > 1 && working.some((each) => each.name === name)) {
+    const text = `Could not move the archive of ${name} yet: ${because}. The other servers continue to copy its files, so repeat the command later.`;
     throw createCommandError('NotReachedInTime', text);
   }
   ports.output.note(
-    `warning: ${name} may have the only copy of some files: ${uncopied}. Keep its old archive.`,
+    `warning: ${name} may have the only copy of some files: ${because}. Keep its old archive.`,
   );
-}
-
-function warnAboutStrandedBackup(ports: CliPorts, view: ClusterView, name: string): void {
-  const server = view.servers.find((each) => each.name === name);
-  const stranded = server === undefined ? null : describeStrandedBackup(server, view);
-  if (stranded === null) return;
-  ports.output.note(`warning: keep the old archive of ${name}: ${stranded}.`);
 }
 
 const movePendingError = (cluster: string, server: string): Error =>

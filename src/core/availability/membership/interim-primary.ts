@@ -3,7 +3,7 @@ import { failoverPriority } from '../failover/priority';
 import { type SwitchoverBlocker } from '../failover/switchover-blocker';
 import { type ObservedService } from '../../model/observation';
 import { type ClusterView, type ServerView } from '../../model/situation';
-import { isFailing } from './removal';
+import { isFailing } from './readiness';
 
 /** The standbys that can be the primary while the declared primary takes over the primary's port. */
 export const listInterimPrimaries = (view: ClusterView): readonly ServerView[] =>

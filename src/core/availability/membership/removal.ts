@@ -1,26 +1,14 @@
 /** Decides whether the cluster still needs a server that has been removed from the spec. */
-import { mayOmitBackups } from '../../backups/backup';
-import { type BackupSummary } from '../../model/types/backup';
 import { failoverPriority } from '../failover/priority';
-import { describeStrandedBackup } from '../../backups/earlier-systems/earlier-backups';
-import { listSystemChanges } from '../../backups/earlier-systems/history';
 import { isReceivingWal } from '../replication/cascade';
 import { pendingRestartParameters } from '../restarts/pending';
 import { isReplicatingAsConfigured } from '../replication/following';
-import { isServerStuck } from '../../swarm/servers/unresponsive';
-import { findDataVolumeProblem } from '../../swarm/servers/volume';
-import { usesSharedStorage } from '../../swarm/storage/shared-storage';
-import {
-  hasReportGracePeriodElapsed,
-  type ClusterView,
-  type ServerView,
-} from '../../model/situation';
+import { type ClusterView, type ServerView } from '../../model/situation';
 import { hasServiceDrifted, isContainerBeingReplaced } from '../../swarm/services/drift';
-import { canHostServer, findPortHolder } from '../../swarm/servers/placement';
+import { findPortHolder } from '../../swarm/servers/placement';
 import { countNeededStandbys, listSubstitutes } from '../../swarm/servers/substitutes';
-
-/** A removed server on a working node is considered lost after this long without a report. */
-const LOST_AFTER_MS = 60_000;
+import { describeArchiveLoss, findArchiveLoss } from './archive-loss';
+import { hasData, isFailing } from './readiness';
 
 /**
  * Whether a removed server is no longer needed. It is then taken out of the synchronous standbys and
@@ -37,88 +25,19 @@ export function findRemovalBlocker(server: ServerView, view: ClusterView): strin
   if (primary?.asPrimary == null) return 'the primary is not accepting writes';
   if (swarm === null) return 'Swarm is not responding';
   // A user gives up on a removed server by removing its service.
-  if (server.service === null || !hasData(server, view)) return null;
-  if (server.report === null) return findSilentServerBlocker(server, view);
-  return (
-    (isFailing(server, view) ? null : findReplicationBlocker(server, view)) ??
-    withGiveUpHint(
-      findOnlyCopies(server, listRemaining(view), view) ??
-        (isOpeningArchives(server, view) ? 'it has not listed its archive yet' : null),
-      server,
-    )
-  );
-}
-
-/** Describes what the cluster would lose with a removed server's archive; null if nothing. */
-export function findOnlyCopies(
-  server: ServerView,
-  others: readonly ServerView[],
-  view: ClusterView,
-): string | null {
-  const found = findUncopiedFiles(server, others) ?? describeStrandedBackup(server, view);
-  return found === null && hadOnlyCopies(server, view) && !hasListedArchives(server, view)
-    ? 'it has not listed its archive, which had WAL or backups that no remaining server had'
-    : found;
-}
-
-export const hadOnlyCopies = ({ name }: ServerView, { state }: ClusterView): boolean =>
-  state.members?.find((each) => each.name === name)?.hasOnlyCopies === true;
-
-/** The first reports of a new container contain no backups, even if its archive has some. */
-function hasListedArchives({ report }: ServerView, { state }: ClusterView): boolean {
-  if (report?.archive == null) return false;
-  const catalogue = report.workers?.find(({ name }) => name === 'backup-catalogue');
-  // Versions that cannot link never list earlier backups.
-  const { canLink, earlierBackups } = report.majorUpgrade ?? {};
-  const listsEarlier = canLink === true && listSystemChanges(state).length > 0;
-  return catalogue?.lastSuccessAgeMs !== null && (!listsEarlier || earlierBackups !== undefined);
-}
-
-/** A server that is removed during a restart has had no chance to show that it has only copies. */
-function isOpeningArchives(server: ServerView, view: ClusterView): boolean {
-  const { archive, workers = [] } = server.report ?? {};
-  if (workers.length === 0 || isFailing(server, view)) return false;
-  // An idle server can open its archive only if the shared storage works.
-  if (archive === null) return !usesSharedStorage(view);
-  return workers
-    .filter(({ name }) => name === 'backup-catalogue' || name === 'upgrade-history')
-    .some(({ lastSuccessAgeMs, failure }) => lastSuccessAgeMs === null && failure === null);
+  if (server.service === null) return null;
+  const isWorking = server.report !== null && hasData(server, view) && !isFailing(server, view);
+  const because = isWorking ? findReplicationBlocker(server, view) : null;
+  if (because !== null) return because;
+  const loss = findArchiveLoss(server, view);
+  // Otherwise, a server whose node or disk has failed could never be removed.
+  if (loss === null || loss.kind === 'unknown') return null;
+  const hint = `. To give up on the server, run: docker service rm ${server.service.name}`;
+  return describeArchiveLoss(loss, view) + (loss.kind === 'silent' ? '' : hint);
 }
 
 const listRemaining = ({ servers }: ClusterView): readonly ServerView[] =>
   servers.filter(({ isRemoved }) => !isRemoved);
-
-const hasData = ({ name }: ServerView, view: ClusterView): boolean =>
-  usesSharedStorage(view) || view.state.volumes[name] !== undefined;
-
-/**
- * Whether the server will not become a working standby without help. A standby also reports a
- * problem if its primary has just failed, but the primary's last report then shows it as streaming.
- */
-export const isFailing = (server: ServerView, view: ClusterView): boolean =>
-  (isServerStuck(server, view) && !isReceivingWal(server, view)) ||
-  findDataVolumeProblem(server, view) !== null;
-
-const withGiveUpHint = (because: string | null, { service }: ServerView): string | null =>
-  because === null
-    ? null
-    : `${because}. To give up on the server, run: docker service rm ${service?.name ?? ''}`;
-
-function findSilentServerBlocker(server: ServerView, view: ClusterView): string | null {
-  const { nodeId, lastSeenMs, taskError } = server;
-  const { swarm, nowMs, situation } = view;
-  const silentMs = nowMs - (lastSeenMs ?? situation.observation.leadingSinceMs);
-  const canStart = nodeId !== null && swarm !== null && canHostServer(nodeId, swarm);
-  const mayReturn =
-    canStart && silentMs <= LOST_AFTER_MS && (lastSeenMs !== null || taskError === null);
-  if (mayReturn || !hasReportGracePeriodElapsed(view)) return 'it is not responding at the moment';
-  const hasOnlyCopies =
-    hadOnlyCopies(server, view) ||
-    describeStrandedBackup(server, view) !== null ||
-    findUncopiedBackup(server, listRemaining(view)) !== undefined;
-  const because = 'it is not responding, and has WAL or backups that no remaining server has';
-  return withGiveUpHint(hasOnlyCopies ? because : null, server);
-}
 
 function findReplicationBlocker(server: ServerView, view: ClusterView): string | null {
   const remaining = listRemaining(view).filter((each) => each !== view.primary);
@@ -166,37 +85,4 @@ function isUpdatePending(server: ServerView, view: ClusterView): boolean {
     findPortHolder(server, view) !== null ||
     hasServiceDrifted(server, view)
   );
-}
-
-/** Describes the files in a server's archive that none of `others` has; null if there are none. */
-export function findUncopiedFiles(
-  server: ServerView,
-  others: readonly ServerView[],
-): string | null {
-  const backup = findUncopiedBackup(server, others);
-  if (backup !== undefined) return `backup ${backup.id} has not been copied from it yet`;
-  if (mayOmitBackups(server.report?.backups ?? []) && others.every(failsToCopyBackups)) {
-    return 'the other servers could not copy all backups';
-  }
-  // Earlier versions do not report whose WAL they have.
-  const hasWal = ({ report }: ServerView): boolean =>
-    report?.archive != null && report.archive.hasWalOf?.includes(server.name) !== false;
-  return server.report?.archive == null || others.some(hasWal)
-    ? null
-    : 'its archived WAL has not been copied yet';
-}
-
-const failsToCopyBackups = ({ report }: ServerView): boolean =>
-  report === null ||
-  (report.workers ?? []).some(({ name, failure }) => name === 'backup-copy' && failure !== null);
-
-const isIntact = ({ verification }: BackupSummary): boolean => verification?.problem == null;
-
-function findUncopiedBackup(
-  { lastReport }: ServerView,
-  others: readonly ServerView[],
-): BackupSummary | undefined {
-  const copies = others.flatMap(({ report }) => report?.backups.filter(isIntact) ?? []);
-  const copied = new Set(copies.map(({ id }) => id));
-  return lastReport?.backups.find((backup) => isIntact(backup) && !copied.has(backup.id));
 }

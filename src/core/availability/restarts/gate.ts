@@ -34,7 +34,8 @@ import {
 } from './rollout';
 import { findInPlaceReason } from './unreplicated';
 import { hasDelayedReplay } from '../../model/delayed-standby';
-import { isFailing, isRetiring } from '../membership/removal';
+import { isFailing } from '../membership/readiness';
+import { isRetiring } from '../membership/removal';
 import { isChangingNode } from '../../swarm/servers/placement';
 
 /** A running container that has not reported for less than this time may only be overloaded. */

@@ -2,11 +2,10 @@
 import { type OffSiteRetentionSpec } from '../../model/types/off-site';
 import { findOffSiteStore } from '../off-site/status';
 import { effectiveOffSiteRetention, withTiersAsWindow } from '../retention/off-site';
-import { type ClusterView, type ServerView } from '../../model/situation';
+import { type ClusterView } from '../../model/situation';
 import { type EarlierBackup } from '../../model/protocol/major-upgrade';
 import { formatCount } from '../../base/plural';
 import { type RetiredSystem } from '../../model/types/major-upgrade';
-import { isOfferedToPeers, listUnsharedEarlierBackups } from '../../model/unshared-backups';
 
 export interface EarlierBackupStatus extends EarlierBackup {
   readonly on: readonly string[];
@@ -21,30 +20,15 @@ export function listEarlierBackups(view: ClusterView): readonly EarlierBackupSta
     for (const backup of report?.majorUpgrade?.earlierBackups ?? []) {
       if (backup.systemIdentifier === view.state.systemIdentifier) continue;
       const on = [...(found.get(backup.id)?.on ?? []), name];
-      found.set(backup.id, {
-        ...backup,
-        on,
-        expires: describeExpiry(backup, view, view.spec.backup.retention),
-      });
+      found.set(backup.id, { ...backup, on, expires: describeEarlierExpiry(backup, view) });
     }
   }
   for (const backup of findOffSiteStore(view)?.earlier?.backups ?? []) {
-    const expires = describeExpiry(backup, view, effectiveOffSiteRetention(view.spec));
+    const expires = describeEarlierExpiry(backup, view, effectiveOffSiteRetention(view.spec));
     const on = found.get(backup.id)?.on ?? [];
     found.set(backup.id, { ...backup, on, offSite: true, expires });
   }
   return [...found.values()].toSorted((a, b) => a.id.localeCompare(b.id));
-}
-
-/** Describes an earlier backup that the cluster would lose with this server's archive, if there is one. */
-export function describeStrandedBackup(server: ServerView, view: ClusterView): string | null {
-  const backup = listUnsharedEarlierBackups(server, view).at(-1);
-  if (backup === undefined) return null;
-  const subject = `its archive of PostgreSQL ${backup.postgresVersion}, with backup ${backup.id},`;
-  if (isOfferedToPeers(server, backup)) return `${subject} has not been copied yet`;
-  return backup.systemIdentifier === view.state.majorUpgrade?.original?.systemIdentifier
-    ? `${subject} will be copied only after the major upgrade has been accepted`
-    : `${subject} is on no other server (expires: ${describeExpiry(backup, view, view.spec.backup.retention)})`;
 }
 
 /** The record can lack a dump, because it is made when the primary already reports the new system. */
@@ -55,10 +39,10 @@ export const hasEarlierDump = (view: ClusterView, system: string): boolean =>
     .some(({ systemIdentifier, method }) => systemIdentifier === system && method === 'dump');
 
 /** See `hasRetiredArchiveExpired`. */
-function describeExpiry(
+export function describeEarlierExpiry(
   { systemIdentifier }: EarlierBackup,
   view: ClusterView,
-  rules: OffSiteRetentionSpec,
+  rules: OffSiteRetentionSpec = view.spec.backup.retention,
 ): string {
   const { state } = view;
   const { keep, maxAgeMs } = withTiersAsWindow(rules);

@@ -34,7 +34,7 @@ import { deferredParameters, pendingRestartParameters } from '../../availability
 import { findReplacementBlocker, findUpdateBlocker } from '../../availability/restarts/gate';
 import { findInPlaceReason } from '../../availability/restarts/unreplicated';
 import { isSwitchoverDeclared } from '../../availability/membership/succession';
-import { isFailing } from '../../availability/membership/removal';
+import { isFailing } from '../../availability/membership/readiness';
 import { isReplicatingAsConfigured } from '../../availability/replication/following';
 import { hasImageCheckFailed } from '../../swarm/services/image-checks';
 import { findServerStartObstacle } from '../../swarm/services/start-obstacle';

@@ -6,10 +6,12 @@ import {
   getPublishedPort,
 } from '../../swarm/servers/placement';
 import {
-  findOnlyCopies,
-  findRemovalBlocker,
+  findArchiveLoss,
+  findListingState,
   hadOnlyCopies,
-} from '../../availability/membership/removal';
+  isCertainLoss,
+} from '../../availability/membership/archive-loss';
+import { findRemovalBlocker } from '../../availability/membership/removal';
 import { findOperationBlocker } from '../../availability/operations/active';
 import { type ClusterView, type ServerView } from '../../model/situation';
 import { type ClusterState, type Member } from '../../model/state';
@@ -18,20 +20,26 @@ import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { chooseDurability } from '../../availability/membership/durability';
 import { isInSyncSet } from '../../model/sync-sets';
 
-function toMember(server: ServerView, view: ClusterView): Member {
-  const { name, spec, report, isRemoved } = server;
-  const priority = view.spec.failover.priorities[name];
+/** A new leader has no report from a server that has failed, so this fact is recorded. */
+function hasOnlyCopies(server: ServerView, view: ClusterView): boolean {
+  // Other removed servers count, because they stay until their copies have been copied in turn.
   const others = view.servers.filter((each) => each !== server);
-  const hasOnlyCopies =
-    report === null
-      ? hadOnlyCopies(server, view)
-      : isRemoved && findOnlyCopies(server, others, view) !== null;
+  const isCertain = isCertainLoss(findArchiveLoss(server, view, others));
+  if (server.report !== null) return isCertain;
+  // Only the server can withdraw the fact, so a restart of the others must not establish it.
+  const canCompare = others.some((each) => findListingState(each, view) === 'listed');
+  return hadOnlyCopies(server, view) || (isCertain && canCompare);
+}
+
+function toMember(server: ServerView, view: ClusterView): Member {
+  const { name, spec, isRemoved } = server;
+  const priority = view.spec.failover.priorities[name];
   return {
     name,
     port: (isRemoved ? getPublishedPort(server) : null) ?? spec.port,
     ...(spec.late === undefined ? {} : { late: spec.late }),
     ...(priority === undefined ? {} : { priority }),
-    ...(isRemoved && hasOnlyCopies ? { hasOnlyCopies } : {}),
+    ...(isRemoved && hasOnlyCopies(server, view) ? { hasOnlyCopies: true } : {}),
   };
 }
 

@@ -33,7 +33,8 @@ import {
 } from '../../availability/membership/interim-primary';
 import { findPortHolder, findPortSuccessor } from '../../swarm/servers/placement';
 import { mustReleasePort } from '../../swarm/servers/port-release';
-import { findUncopiedFiles, isFailing } from '../../availability/membership/removal';
+import { describeArchiveLoss, findArchiveLoss } from '../../availability/membership/archive-loss';
+import { isFailing } from '../../availability/membership/readiness';
 import {
   activePrimaryOverride,
   isSwitchoverDeclared,
@@ -103,9 +104,14 @@ function findUnfinishedEdit(view: ClusterView, target: ServerView): SwitchoverBl
     return pending(`${holder.name} has not released port ${target.spec.port} yet${interim}`);
   }
   // Clients cannot reach the target directly until the old primary is gone, so that must be quick.
-  const uncopied =
-    holder !== null && primary?.isRemoved === true ? findUncopiedFiles(primary, [target]) : null;
-  if (uncopied !== null) return pending(`${primary?.name ?? ''} is still needed: ${uncopied}`);
+  const loss =
+    holder !== null && primary?.isRemoved === true
+      ? findArchiveLoss(primary, view, [target])
+      : null;
+  // For an archive from before a major upgrade, it stays without its port; see `mustReleasePort`.
+  if (loss !== null && ['backup', 'unreported-backups', 'wal'].includes(loss.kind)) {
+    return pending(`${primary?.name ?? ''} is still needed: ${describeArchiveLoss(loss, view)}`);
+  }
   const leaving = findLeavingPortHolder(view);
   if (leaving !== undefined) return pending(`${leaving.name} has not released its port yet`);
   if (isUpdateExpected(view, target)) return pending(`${target.name} is updated first`);

@@ -21,6 +21,7 @@ import { buildVolumeMount } from './mounts';
 import { type VolumeKind } from '../../model/types/storage';
 
 type OptionalMount = keyof typeof DISK_CHECK_SUFFIXES;
+type Mount = Partial<Readonly<Record<'Type' | 'Source' | 'Target', string>>>;
 
 const TARGETS = { archive: ARCHIVE_MOUNT_PATH, offSite: OFF_SITE_MOUNT_PATH };
 const CHECK_INTERVAL_NS = 2_000_000_000;
@@ -36,13 +37,19 @@ export function findDiskPath({ spec }: ServerView, kind: VolumeKind): string | n
   return location !== undefined && 'path' in location ? location.path : null;
 }
 
-/** Whether the server's service has the placeholder instead of this mount. */
-export function hasPlaceholder({ service }: ServerView, kind: OptionalMount): boolean {
-  if (service === null) return false;
-  const { Mounts: mounts = [] } = ((service.spec as Partial<DesiredServiceSpec>).TaskTemplate
-    ?.ContainerSpec ?? {}) as { readonly Mounts?: readonly { Type: string; Target: string }[] };
-  return mounts.some(({ Type, Target }) => Target === TARGETS[kind] && Type === 'tmpfs');
+function findMount({ service }: ServerView, kind: OptionalMount): Mount | undefined {
+  const { Mounts: mounts = [] } = ((service?.spec as Partial<DesiredServiceSpec> | undefined)
+    ?.TaskTemplate?.ContainerSpec ?? {}) as { readonly Mounts?: readonly Mount[] };
+  return mounts.find(({ Target }) => Target === TARGETS[kind]);
 }
+
+/** Whether the server's service has the placeholder instead of this mount. */
+export const hasPlaceholder = (server: ServerView, kind: OptionalMount): boolean =>
+  findMount(server, kind)?.Type === 'tmpfs';
+
+/** Whether the server's service does not mount the archive that the server is to use. */
+export const isChangingArchive = (cluster: string, server: ServerView): boolean =>
+  findMount(server, 'archive')?.Source !== volumeSource(cluster, server.spec, 'archive');
 
 /** Only the newest task counts, because Swarm keeps the errors from before the disk returned. */
 function hasFailedForArchiveDisk(cluster: string, { spec, task, volume }: ServerView): boolean {

@@ -272,7 +272,7 @@ describe('storage locations', () => {
       expect(copying.after.state.storageMove).to.equal(undefined);
       const copied = withReport(withReport(only, 'pg2', { archive: ARCHIVE }), 'pg1', {
         backups: [BACKUP],
-        archive: ARCHIVE,
+        archive: { ...ARCHIVE, hasWalOf: ['pg2'] },
       });
       expect((await reclone(copied, 'pg2')).text).not.to.include('warning');
     });
@@ -286,7 +286,7 @@ describe('storage locations', () => {
         const servers = spec().servers.map((each) =>
           each.name === 'pg2' ? { ...each, ...changes, node: { hostname: 'n3' } } : each,
         );
-        const holding = { backups: [BACKUP], archive: ARCHIVE };
+        const holding = { backups: [BACKUP], archive: { ...ARCHIVE, hasWalOf: ['pg2'] } };
         const moving = withReport(withSpec(pair, { servers }), 'pg2', holding);
         const copying = await reclone(
           withReport(moving, 'pg1', { archive: ARCHIVE }),
