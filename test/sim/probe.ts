@@ -8,10 +8,16 @@ import { currentProcess } from './kernel/virtual-time';
 type Observer = (node: string, situation: ClusterSnapshot, decision: Decision) => void;
 
 let observer: Observer | null = null;
+const decisionErrors: unknown[] = [];
 
-/** Sets the decision observer. Null removes it. */
+/**
+ * Sets the decision observer. Null removes it, and throws if a decision has thrown in the meantime.
+ * The operator only logs such an error and tries again, so a run could otherwise converge despite it.
+ */
 export function observeDecisions(observe: Observer | null): void {
   observer = observe;
+  const errors = decisionErrors.splice(0);
+  if (observe === null && errors.length > 0) throw errors[0];
 }
 
 /** Passes every decision and its inputs to the observer. */
@@ -19,7 +25,13 @@ export function installProbe(): void {
   const { decide } = decideModule;
   Object.assign(decideModule, {
     decide: (situation: ClusterSnapshot): Decision => {
-      const decision = decide(situation);
+      let decision: Decision;
+      try {
+        decision = decide(situation);
+      } catch (error) {
+        decisionErrors.push(error);
+        throw error;
+      }
       observer?.(currentProcess()?.host ?? '', situation, decision);
       return decision;
     },
