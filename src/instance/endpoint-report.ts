@@ -126,5 +126,5 @@ function determineServedTraffic(
   if (postgres.state === 'primary') return 'writes';
   if (postgres.state !== 'standby' || postgres.isWarm === true) return 'nothing';
   const minTimeline = task.kind === 'standby' ? (task.readsFromTimeline ?? 0) : 0;
-  return settings.late === undefined && postgres.timeline >= minTimeline ? 'reads' : 'nothing';
+  return settings.delayed === undefined && postgres.timeline >= minTimeline ? 'reads' : 'nothing';
 }

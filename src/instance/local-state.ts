@@ -194,7 +194,7 @@ function withPendingRestart(
   if (postgres.state !== 'standby' || postgres.isWarm !== true || assignment === null) {
     return postgres;
   }
-  const isWarmAsConfigured = assignment.settings.late?.hotStandby === false;
+  const isWarmAsConfigured = assignment.settings.delayed?.hotStandby === false;
   return isWarmAsConfigured ? postgres : { ...postgres, pendingRestart: ['hot_standby'] };
 }
 

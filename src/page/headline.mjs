@@ -153,7 +153,7 @@ const PHASE_ORDER = /** @type {const} */ (['electing', 'checkpointing', 'stoppin
 
 /**
  * Renders the phases of a switchover or failover and highlights the current phase.
- * @param {import('../core/model/state').RoleChange} change
+ * @param {import('../core/reporting/published').PublishedRoleChange} change
  */
 function renderRoleChangeProgress({ kind, from, to, phase }) {
   const phases = PHASE_ORDER.filter((each) =>

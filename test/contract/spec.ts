@@ -3,12 +3,13 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { validateClusterFile } from '../../src/cli/documents';
 import { formatFindings } from '../../src/core/model/spec/findings';
-import { type Spec } from '../../src/core/model/spec/spec';
+import { type Spec, type SpecRecord } from '../../src/core/model/spec/spec';
 import { recordFolder } from './recorded';
 import { readDocument } from '../../src/adapters/files/documents';
 import { listFormerDefaults } from '../../src/core/model/spec/former-defaults';
 import { EMPTY_VALIDATION_CONTEXT } from '../../src/core/reconcile/cluster-file/free-subnet';
 import { type PostgresCluster } from '../../src/core/model/spec/generated';
+import { encodeSpecRecord } from '../../src/adapters/stored/spec-record';
 
 /** The fields, keyed by a path such as `spec.servers[].port`. `*` matches any key. */
 export type Fields = Readonly<Record<string, Field>>;
@@ -43,6 +44,9 @@ const FILE = join(__dirname, '../../crds/postgrescluster.schema.json');
 export const fieldsOffered = (): Fields =>
   Object.fromEntries(below('', JSON.parse(readFileSync(FILE, 'utf8')) as Schema, true));
 
+const toStoredSpec = (spec: Spec): Spec =>
+  (encodeSpecRecord({ spec } as SpecRecord) as SpecRecord).spec;
+
 /** The spec that each recorded file gives to a cluster of that release. Throws if a file is rejected. */
 export function specsRead(version: string): Readonly<Record<string, Spec>> {
   const folder = recordFolder(version);
@@ -55,7 +59,7 @@ export function specsRead(version: string): Readonly<Record<string, Spec>> {
       const context = { ...EMPTY_VALIDATION_CONTEXT, formerDefaults };
       const { spec, findings } = validateClusterFile(path, [], context);
       if (spec === null) throw new Error(`could not load ${name}: ${formatFindings(findings)}`);
-      return [name, spec];
+      return [name, toStoredSpec(spec)];
     }),
   );
 }

@@ -75,8 +75,8 @@ describe('a delayed standby', function () {
     ...STANDBY,
   });
   /** Assigns a task to pg3 with the given delay settings. */
-  const assignLate = (task: AssignedTask, late: DelayedStandbySpec): void =>
-    leader.assign('pg3', task, { settings: { ...SETTINGS, late }, others: ['pg1', 'pg2'] });
+  const assignLate = (task: AssignedTask, delayed: DelayedStandbySpec): void =>
+    leader.assign('pg3', task, { settings: { ...SETTINGS, delayed }, others: ['pg1', 'pg2'] });
   /** Waits until all WAL that the server has written so far is archived. */
   const archived = async (server: string, from: InstanceProcess): Promise<string> => {
     const end = await from.sql('select pg_walfile_name(pg_switch_wal())');

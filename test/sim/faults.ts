@@ -256,10 +256,10 @@ const DELAYED: DelayedStandbySpec = {
 export function setDelayedStandby(world: World, isLate: boolean): void {
   world.changeSpec((spec) => ({
     ...spec,
-    servers: spec.servers.map(({ late: _, ...server }) =>
+    servers: spec.servers.map(({ delayed: _, ...server }) =>
       !isLate || server.name !== 'pg3' || spec.primary === 'pg3'
         ? server
-        : { ...server, late: DELAYED },
+        : { ...server, delayed: DELAYED },
     ),
   }));
 }

@@ -13,7 +13,11 @@ import { type World } from './world/world';
 
 const FINISH_MAX_MS = 360_000;
 const LOOK_MS = 1000;
-const ROLLOUT: Rollout = { because: 'a user requested it', primary: 'relieved', isRequested: true };
+const ROLLOUT: Rollout = {
+  because: 'a user requested it',
+  primary: 'switchover',
+  isRequested: true,
+};
 
 const FAULT_NAMES = [
   'postmaster killed',
@@ -81,7 +85,7 @@ export async function runInterruptionSeed(
     heal();
     for (let waitedMs = 0; findUnfinished(world) !== null; waitedMs += LOOK_MS) {
       if (waitedMs >= FINISH_MAX_MS) {
-        const aborted = world.state?.refusal?.because ?? 'no switchover was aborted';
+        const aborted = world.state?.abortedSwitchover?.because ?? 'no switchover was aborted';
         fail('L6', `${findUnfinished(world)} after "${operation}" and "${fault}" (${aborted})`);
         return;
       }

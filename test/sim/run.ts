@@ -236,9 +236,9 @@ async function waitForConvergence(
  * that began after the faults were healed has no excuse, so it stays held and fails the check.
  */
 function retryHeldSwitchover(world: World, changesWhenHealed: number): void {
-  const { refusal, changes = 0 } = world.state ?? {};
+  const { abortedSwitchover: refusal, changes = 0 } = world.state ?? {};
   if (refusal?.hasCausedDowntime !== true || changes > changesWhenHealed) return;
-  world.changeState((state) => ({ ...state, refusal: null }));
+  world.changeState((state) => ({ ...state, abortedSwitchover: null }));
 }
 
 /**

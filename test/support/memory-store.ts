@@ -1,12 +1,12 @@
 /** An in-memory store with Swarm's compare-and-set semantics and optional fault injection. */
-import { toStoredRecord, upgradeStoredRecord } from '../../src/core/reconcile/earlier-records';
+import { decodeRecord, encodeRecord } from '../../src/adapters/stored/records';
 import { OperatingError } from '../../src/core/base/errors';
 import { type Store, type StoredRecord } from '../../src/core/model/ports';
 
-/** Upgrades a record from any earlier format, as the real store does. */
+/** Decodes a record, as the real store does. */
 const asRead = (record: StoredRecord<unknown>): StoredRecord<unknown> => ({
   ...record,
-  value: upgradeStoredRecord(record.name, record.value),
+  value: decodeRecord(record.name, record.value),
 });
 
 export class MemoryStore implements Store {
@@ -51,7 +51,7 @@ export class MemoryStore implements Store {
   #write<T>(name: string, value: T): StoredRecord<T> {
     this.#index += 1;
     const version = this.#index;
-    this.#records.set(name, { name, id: name, version, value: toStoredRecord(name, value) });
+    this.#records.set(name, { name, id: name, version, value: encodeRecord(name, value) });
     return { name, id: name, version, value };
   }
 }

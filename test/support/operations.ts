@@ -76,7 +76,7 @@ export const RUNNING: Readonly<Record<OperationKind, readonly ClusterSnapshot[]>
   ),
   update: [
     having({
-      restart: { id: 'u', servers: ['pg3'], rollout: { because: 'a test', primary: 'relieved' } },
+      restart: { id: 'u', servers: ['pg3'], rollout: { because: 'a test', primary: 'switchover' } },
     }),
   ],
   restart: [having({ restart: { id: 'r', servers: ['pg3'] } })],

@@ -7,6 +7,8 @@ import { type ClusterObservation } from '../../core/model/observation';
 import { type Assignment, type HeartbeatResponse, type Report } from '../../core/model/protocol';
 import { type DecisionRecording } from '../../core/reconcile/leader-memory/recording';
 import { fromStoredNames, toStoredNames } from '../stored/renaming';
+import { SPEC_RECORD_FIELDS } from '../stored/spec-record';
+import { STATE_FIELDS } from '../stored/state-record';
 
 const REPORT = {
   currentAssignment: 'obeys',
@@ -16,6 +18,7 @@ const REPORT = {
 } as const;
 
 const ASSIGNMENT = {
+  settings: { delayed: 'late' },
   plannedRestore: 'prospect',
   scratchRestore: 'rehearsal',
 } as const;
@@ -29,9 +32,11 @@ const OBSERVATION = {
   primaryTaskSinceMs: 'obeyingSinceMs',
 } as const;
 
+const RECORDS = { record: SPEC_RECORD_FIELDS, state: STATE_FIELDS } as const;
+
 const RECORDING = {
-  from: { reports: { newest: REPORTS_BY_SERVER }, gap: { primaryTask: 'obeying' } },
-  entries: { event: { report: REPORT } },
+  from: { ...RECORDS, reports: { newest: REPORTS_BY_SERVER }, gap: { primaryTask: 'obeying' } },
+  entries: { event: { ...RECORDS, report: REPORT } },
 } as const;
 
 export const encodeReport = toStoredNames(REPORT);

@@ -1,4 +1,10 @@
 /** Maps the field names of the source to the names under which they are stored or sent. */
+import { isDeepStrictEqual } from 'node:util';
+
+/** The key of the values of absent fields. A field that has this value is not stored. */
+export const OMITTED = Symbol('omitted');
+/** The key of the stored names of an enumeration's values. */
+export const VALUES = Symbol('values');
 
 /**
  * Each key is a field name in the source, and `*` stands for every key of a map. Its value is the
@@ -6,6 +12,8 @@
  */
 export interface NameTable {
   readonly [name: string]: string | NameTable | readonly [stored: string, fields: NameTable];
+  readonly [OMITTED]?: Readonly<Record<string, unknown>>;
+  readonly [VALUES]?: Readonly<Record<string, string>>;
 }
 
 type StoredName<Name, Entry> = Entry extends string
@@ -45,15 +53,26 @@ function createConverter(table: NameTable, isEncoding: boolean): Convert {
     fields.set(isEncoding ? name : stored, { name: isEncoding ? stored : name, convert });
   }
   const convertAny = fields.get('*')?.convert;
+  const { [OMITTED]: omitted = {}, [VALUES]: storedValues = {} } = table;
+  const values = new Map<unknown, string>(
+    Object.entries(storedValues).map(([own, stored]) =>
+      isEncoding ? [own, stored] : [stored, own],
+    ),
+  );
+  const isOmitted = ([key, each]: [string, unknown]): boolean =>
+    isEncoding && Object.hasOwn(omitted, key) && isDeepStrictEqual(each, omitted[key]);
   const convert: Convert = (value) => {
-    if (typeof value !== 'object' || value === null) return value;
+    if (typeof value !== 'object' || value === null) return values.get(value) ?? value;
     if (Array.isArray(value)) return value.map(convert);
-    const entries = Object.entries(value).map(([key, each]: [string, unknown]) => {
+    const kept = Object.entries(value).filter((entry) => !isOmitted(entry));
+    const entries = kept.map(([key, each]: [string, unknown]) => {
       const field = fields.get(key);
       const convertField = field?.convert ?? convertAny;
       return [field?.name ?? key, convertField ? convertField(each) : each] as const;
     });
-    return Object.fromEntries(entries);
+    const converted = Object.fromEntries(entries);
+    if (!isEncoding) for (const [key, each] of Object.entries(omitted)) converted[key] ??= each;
+    return converted;
   };
   return convert;
 }

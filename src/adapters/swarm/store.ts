@@ -4,11 +4,11 @@
  * The version parameter makes an update a compare-and-set, which fails with "update out of
  * sequence" after a concurrent write.
  */
-import { toStoredRecord, upgradeStoredRecord } from '../../core/reconcile/earlier-records';
 import { hasErrorCode, OperatingError } from '../../core/base/errors';
 import { stripFormatVersion, withFormatVersion } from '../../core/base/format-version';
 import { RECORD_PAYLOAD_LABEL } from '../../core/base/names';
 import { type Store, type StoredRecord } from '../../core/model/ports';
+import { decodeRecord, encodeRecord } from '../stored/records';
 import { type Docker } from './docker';
 
 /**
@@ -116,7 +116,7 @@ export function createSwarmStore(docker: Docker): Store {
 }
 
 function encodePayload(name: string, value: unknown): Labels {
-  const json = JSON.stringify(withFormatVersion(toStoredRecord(name, value) as object));
+  const json = JSON.stringify(withFormatVersion(encodeRecord(name, value) as object));
   const bytes = Buffer.byteLength(json);
   if (bytes <= PAYLOAD_BYTES_MAX) return { [RECORD_PAYLOAD_LABEL]: json };
   const text = `The record ${name} is too large to store in Swarm (${bytes} bytes; the limit is ${PAYLOAD_BYTES_MAX} bytes). Reduce the size of the spec.`;
@@ -154,7 +154,7 @@ function parseRecord<T>(config: ConfigResponse): LabelledRecord<T> {
  */
 function parsePayload(name: string, json: string | undefined): unknown {
   const record = stripFormatVersion(parseJson(name, json), `Could not read the record ${name}`);
-  return upgradeStoredRecord(name, record);
+  return decodeRecord(name, record);
 }
 
 function parseJson(name: string, json: string | undefined): unknown {

@@ -107,7 +107,7 @@ function cancelBackup(state: ClusterState, by: string, at: string): ClusterState
   return recordBackupResult(state, {
     ...result,
     problem: `called off by ${by}`,
-    isCalledOff: true,
+    isCancelled: true,
   });
 }
 

@@ -82,7 +82,7 @@ async function cancelDrill(ports: CliPorts, cluster: string): Promise<ExitCode> 
     verb: 'drill',
     message: `${ports.user} cancelled the restore drill`,
     grant: (state) =>
-      state.rehearsal?.request.kind === 'drill'
+      state.scratchRestore?.request.kind === 'drill'
         ? cancelOperations(state, ['drill'], `${ports.user} cancelled it`)
         : state,
   });
@@ -107,7 +107,7 @@ async function waitForDrill(
     submitted,
     goalDescription: 'the restore drill to complete',
     progressRule: 'rehearsal-waits',
-    isPending: ({ rehearsal }) => rehearsal?.request.at === at,
+    isPending: ({ scratchRestore }) => scratchRestore?.request.at === at,
   });
   const result = findScratchRestoreResult(ended);
   if (result !== null) return result;

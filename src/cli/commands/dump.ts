@@ -106,7 +106,7 @@ async function* dumpAtTarget(
       verb: 'dump',
       message: `${ports.user} ended the preview`,
       grant: (state) =>
-        state.rehearsal?.request.at === request.at
+        state.scratchRestore?.request.at === request.at
           ? cancelOperations(state, ['drill'], 'its dump has ended')
           : state,
     }).catch((error: unknown) => {
@@ -118,12 +118,12 @@ async function* dumpAtTarget(
 }
 
 function chooseSource(
-  { cluster, primary, rehearsal }: ClusterState,
+  { cluster, primary, scratchRestore }: ClusterState,
   isPreview: boolean,
 ): { readonly server: string; readonly id: string | null } {
   if (!isPreview) return { server: primary ?? '', id: null };
-  if (rehearsal?.begun?.order.kind === 'preview') {
-    return { server: rehearsal.begun.server, id: rehearsal.begun.order.id };
+  if (scratchRestore?.begun?.order.kind === 'preview') {
+    return { server: scratchRestore.begun.server, id: scratchRestore.begun.order.id };
   }
   throw createCommandError('NoPreview', `There is no preview of ${cluster}.`);
 }

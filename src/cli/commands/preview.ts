@@ -86,7 +86,7 @@ export async function endRestorePreview(ports: CliPorts, cluster: string): Promi
     verb: 'restore',
     message: `${ports.user} ended the preview`,
     grant: (state) =>
-      state.rehearsal?.request.kind === 'preview'
+      state.scratchRestore?.request.kind === 'preview'
         ? cancelOperations(state, ['drill'], `${ports.user} ended it`)
         : state,
   });
@@ -105,7 +105,8 @@ export async function waitForPreview(
   seconds: number,
 ): Promise<ScratchRestoreProgress> {
   const { cluster } = submitted;
-  const isPending = ({ rehearsal }: ClusterState): boolean => rehearsal?.request.at === at;
+  const isPending = ({ scratchRestore }: ClusterState): boolean =>
+    scratchRestore?.request.at === at;
   const ended = await waitForRequest(ports, {
     cluster,
     seconds,
@@ -129,7 +130,7 @@ export async function waitForPreview(
 }
 
 function findReadyPreview({ state, servers }: ClusterView): ScratchRestoreProgress | null {
-  const begun = state.rehearsal?.begun ?? null;
+  const begun = state.scratchRestore?.begun ?? null;
   const work = servers.find(({ name }) => name === begun?.server)?.report?.scratchRestore ?? null;
   return work?.id === begun?.order.id && work?.state === 'ready' ? work : null;
 }

@@ -245,11 +245,11 @@ const describeWithdrawal = ({ change }: ClusterState): string =>
     : 'No server was promoted, and the request has been withdrawn';
 
 /**
- * Checks whether the operator aborted the switchover, which it records in `state.refusal`.
+ * Checks whether the operator aborted the switchover, which it records in `state.abortedSwitchover`.
  * Submitting a request clears that field, so any value found there applies to the current request.
  */
 function findAbortedSwitchover({ view }: LoadedCluster, to: string): BlockingProblem | null {
-  const { change, refusal: last } = view.state;
+  const { change, abortedSwitchover: last } = view.state;
   if (change !== null || last?.to !== to) return null;
   return { reason: 'GivenUp', message: `the switchover was aborted: ${last.because}` };
 }

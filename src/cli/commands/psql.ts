@@ -66,7 +66,7 @@ export async function run(
   const state = await readState(store, cluster);
   const server =
     preview === true
-      ? buildPreviewLibpqEnvironment(spec, state?.value.rehearsal ?? null)
+      ? buildPreviewLibpqEnvironment(spec, state?.value.scratchRestore ?? null)
       : buildLibpqEnvironment(spec, state?.value ?? null, role);
   const credentials = await queryLeaderWithRetry(ports, () =>
     superuser === true

@@ -76,7 +76,7 @@ const buildRollout = (
 ): Rollout => ({
   because: `${user} requested it`,
   // A standby alone would otherwise count as restarted if it was the primary before the last switchover.
-  primary: servers.includes(primary ?? '') ? 'relieved' : 'last',
+  primary: servers.includes(primary ?? '') ? 'switchover' : 'last',
   isRequested: true,
 });
 

@@ -134,7 +134,7 @@ function findRestoreFailure(
     )
       ? `. For a target from before a major upgrade, restore into a new cluster. See: pgswarm backups ${cluster}`
       : '';
-    return { reason: 'TargetUnreachable', message: lastRestore.words + hint };
+    return { reason: 'TargetUnreachable', message: lastRestore.message + hint };
   }
   if (restore === null || ![restore.wanted, restore.current].some((each) => each?.id === id)) {
     const because = findCancellation(state, 'restore', id ?? '');

@@ -18,6 +18,8 @@ import { hideApplicationData, hideApplicationDataInLog } from './application-dat
 import { redactText, redactValue } from './redact';
 import { type TarFile } from './tar';
 import { encodeObservation } from '../../adapters/control/codec';
+import { encodeSpecRecord } from '../../adapters/stored/spec-record';
+import { encodeStateRecord } from '../../adapters/stored/state-record';
 
 interface BundleEntry {
   readonly path: string;
@@ -99,8 +101,10 @@ async function listBundleEntries(
   const record = await unlessTransient(async () =>
     filter((await readSpec(access.store, cluster)).value),
   );
-  const state = async (): Promise<unknown> =>
-    filter((await readState(access.store, cluster))?.value ?? null);
+  const state = async (): Promise<unknown> => {
+    const stored = await readState(access.store, cluster);
+    return stored && filter(encodeStateRecord(stored.value));
+  };
   // The text files are formatted from filtered data, because their own colons introduce no cause.
   const known = once(async (): Promise<LoadedCluster> => {
     const { view, ...rest } = await loadCluster(ports, cluster);
@@ -144,7 +148,8 @@ async function listBundleEntries(
   ];
 }
 
-function specEntries({ document, ...provenance }: SpecRecord): readonly BundleEntry[] {
+function specEntries(record: SpecRecord): readonly BundleEntry[] {
+  const { document, ...provenance } = encodeSpecRecord(record) as Pick<SpecRecord, 'document'>;
   return [
     // Redact before serializing, because a YAML value can span several lines.
     bundleEntry('spec.yaml', () =>

@@ -18,14 +18,15 @@ export function formatDataLossHistory(
   { cluster, losses, givenUp }: Pick<ClusterStatus, 'cluster' | 'losses' | 'givenUp'>,
   now: Date,
 ): readonly string[] {
-  const all = [...losses, ...givenUp].toSorted(
+  const discarded = givenUp.map((loss): DataLoss => ({ ...loss, isDiscarded: true }));
+  const all = [...losses, ...discarded].toSorted(
     (a, b) => Date.parse(a.at) - Date.parse(b.at) || a.term - b.term,
   );
   const earlier = all.length - MAX_ENTRIES_SHOWN;
   const before =
     earlier > 0 ? [`${earlier} more not shown; see pgswarm status ${cluster} -o json`] : [];
   const needsReview = (loss: DataLoss): boolean =>
-    loss.isGivenUp !== true && loss.isUnacknowledged !== true;
+    loss.isDiscarded !== true && loss.isUnacknowledged !== true;
   // A restore adds an entry for every server, which must not displace an actual loss.
   const shown = all
     .toSorted((a, b) => Number(needsReview(a)) - Number(needsReview(b)))
@@ -37,7 +38,7 @@ export function formatDataLossHistory(
 
 /** A session that lowers `synchronous_commit` sees commits that no standby has acknowledged. */
 const mayHaveBeenSeen = (loss: DataLoss): boolean =>
-  isDataLoss(loss) || (loss.isGivenUp !== true && (loss.measured?.transactions ?? 0) > 0);
+  isDataLoss(loss) || (loss.isDiscarded !== true && (loss.measured?.transactions ?? 0) > 0);
 
 /** Warns if clients may have seen commits at a recovery target that a failover lost afterwards. */
 export function describeOmittedLosses(
@@ -70,15 +71,15 @@ function formatLoss(loss: DataLoss, now: Date): string {
   const { term, server, at, estimatedBytes, measured } = loss;
   const when = `${lossHeading(loss)} in term ${term}, ${formatAge(at, now)} ago`;
   if (measured !== null) return `${when}: ${formatMeasuredLoss(server, measured)}`;
-  if (loss.isGivenUp === true) {
+  if (loss.isDiscarded === true) {
     return `${when}: all changes made after the recovery target (amount unknown)`;
   }
   const size = estimatedBytes === null ? '' : `at least ${formatByteCount(estimatedBytes)}, `;
   return `${when}: ${size}exact amount not yet measured on ${server}`;
 }
 
-function lossHeading({ measured, isGivenUp, isUnacknowledged }: DataLoss): string {
-  if (isGivenUp === true) return 'data discarded by a restore';
+function lossHeading({ measured, isDiscarded, isUnacknowledged }: DataLoss): string {
+  if (isDiscarded === true) return 'data discarded by a restore';
   if (isUnacknowledged === true) return 'unacknowledged commits discarded';
   if (measured?.isManual === true) return 'data from a manual promotion lost';
   return measured === null ? 'possible data loss' : 'data lost';

@@ -69,7 +69,7 @@ const toFileLayout = ({ servers, roles, bootstrap, replication, ...others }: Spe
   replication: {
     synchronous: replication.isAsynchronous === true ? false : replication.synchronous,
   },
-  servers: servers.map(({ late, ...server }) => ({ ...server, ...late })),
+  servers: servers.map(({ delayed, ...server }) => ({ ...server, ...delayed })),
   roles: roles?.map(withoutSuperuserDefaults),
   bootstrap:
     bootstrap?.restore === undefined

@@ -49,8 +49,8 @@ export const hasBackupFailure = ({
  * Whether the result is a failed manual backup. Scheduled backup failures are tracked separately by
  * `updateScheduleFailures`.
  */
-const isManualBackupFailure = ({ problem, isCalledOff, schedule }: BackupResult): boolean =>
-  problem !== null && isCalledOff !== true && schedule === undefined;
+const isManualBackupFailure = ({ problem, isCancelled, schedule }: BackupResult): boolean =>
+  problem !== null && isCancelled !== true && schedule === undefined;
 
 /**
  * Updates the list of failed schedules after a backup. A failure is cleared when the same schedule
@@ -62,8 +62,8 @@ export function updateScheduleFailures(
   { schedule, method, incremental }: BackupRequest,
   result: BackupResult,
 ): readonly ScheduleFailure[] {
-  const { problem, isCalledOff } = result;
-  if (isCalledOff === true) return failures;
+  const { problem, isCancelled } = result;
+  if (isCancelled === true) return failures;
   if (schedule !== undefined) {
     const others = failures.filter((each) => each.schedule !== schedule);
     return problem === null

@@ -87,7 +87,7 @@ const isDoomedByPromotion = (
 
 /** Returns why the drill or preview must start again, or null if it need not. */
 export function findScratchRestoreInterruption(view: ClusterView): string | null {
-  const begun = view.state.rehearsal?.begun;
+  const begun = view.state.scratchRestore?.begun;
   const server = view.servers.find(({ name }) => name === begun?.server);
   if (begun == null || server === undefined) return null;
   return describeSilence(server, view) ?? describeAbortedRestore(begun, server, view);

@@ -73,7 +73,7 @@ export function defaultParameters(machine: ServerEnvironment): Parameters {
     // pgswarm parses the log, so messages must not be translated.
     lc_messages: 'C',
     max_replication_slots: String(DEFAULT_REPLICATION_SLOTS),
-    // Retain some WAL without a slot, in case a standby's slot is created slightly late.
+    // Retain some WAL without a slot, in case a standby's slot is created slightly delayed.
     wal_keep_size: '128MB',
     // Before crash recovery, sync the file system once instead of syncing each file.
     recovery_init_sync_method: 'syncfs',
@@ -134,7 +134,7 @@ export function managedParameters(
   machine: ServerEnvironment,
   user: Parameters,
   { timeoutMs }: Pick<ArchiveSpec, 'timeoutMs'>,
-  late: DelayedStandbySpec | undefined,
+  delayed: DelayedStandbySpec | undefined,
 ): Parameters {
   const { command, socket } = machine.wal;
   return {
@@ -147,7 +147,7 @@ export function managedParameters(
     archive_mode: 'always',
     archive_timeout: `${Math.round(timeoutMs / 1000)}s`,
     cluster_name: machine.server,
-    hot_standby: late?.hotStandby === false ? 'off' : 'on',
+    hot_standby: delayed?.hotStandby === false ? 'off' : 'on',
     listen_addresses: '*',
     log_destination: 'stderr',
     log_line_prefix: LOG_LINE_PREFIX,
@@ -174,7 +174,7 @@ export function managedParameters(
           ssl_key_file: machine.tls.key,
         }),
     ...reservedConnections(user),
-    ...(late === undefined ? {} : { recovery_min_apply_delay: `${late.applyDelayMs}ms` }),
+    ...(delayed === undefined ? {} : { recovery_min_apply_delay: `${delayed.applyDelayMs}ms` }),
     ...(machine.majorVersion >= 17 ? { allow_alter_system: 'off' } : {}),
   };
 }
@@ -271,7 +271,7 @@ export function renderSettings(
     '',
     '# what pgswarm relies on',
     ...renderParameterLines(
-      managedParameters(machine, user, segmentSwitchTimeout(settings), settings.late),
+      managedParameters(machine, user, segmentSwitchTimeout(settings), settings.delayed),
     ),
     ...(Object.keys(held).length === 0 ? [] : ['', '# until the primary has lower ones']),
     ...renderParameterLines(mapValues(held, String)),

@@ -123,10 +123,10 @@ export const keepsRestarting = ({ name }: ServerView, { situation }: ClusterView
  * so that a different server can be chosen.
  */
 export const findInitializingServer = ({
-  state: { initialising },
+  state: { initializingServer },
   servers,
 }: Pick<ClusterView, 'state' | 'servers'>): string | null =>
-  servers.some(({ name }) => name === initialising) ? initialising : null;
+  servers.some(({ name }) => name === initializingServer) ? initializingServer : null;
 
 /**
  * Whether this operator has been the leader long enough for every healthy server to have reported

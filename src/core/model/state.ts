@@ -90,7 +90,7 @@ export interface ClusterState {
    * The server on which the cluster is being initialized; null unless initialization is in
    * progress.
    */
-  readonly initialising: string | null;
+  readonly initializingServer: string | null;
   /**
    * The data volume that each server is expected to use. A server has no entry until its volume has
    * been initialized.
@@ -207,7 +207,7 @@ export interface ClusterState {
   /** The retention policy in effect. Read it with `getActiveRetention`. Absent before 0.6.0. */
   readonly retention?: ActiveRetention;
   /** The requested or running restore drill or preview. */
-  readonly rehearsal: ScratchRestoreTask | null;
+  readonly scratchRestore: ScratchRestoreTask | null;
   readonly lastDrill: ScratchRestoreResult | null;
   /**
    * The result of the last off-site restore drill that was conclusive. Drills from a local archive
@@ -264,7 +264,7 @@ export interface ClusterState {
   /** The role change in progress. */
   readonly change: RoleChange | null;
   /** The last aborted switchover. Used to compute the backoff before the next attempt. */
-  readonly refusal: AbortedSwitchover | null;
+  readonly abortedSwitchover: AbortedSwitchover | null;
   readonly lastChange: LastRoleChange | null;
   /** The cluster's events, newest last and limited to `MAX_STORED_EVENTS` entries. */
   readonly events: readonly ClusterEvent[];
@@ -297,7 +297,7 @@ export interface RegisteredVolume {
 export interface Member {
   readonly name: string;
   readonly port: number;
-  readonly late?: DelayedStandbySpec;
+  readonly delayed?: DelayedStandbySpec;
   readonly priority?: number;
   /** Set if the server is removed, and last reported WAL or backups that no other server had. */
   readonly hasOnlyCopies?: true;
@@ -413,10 +413,10 @@ export interface Rollout {
    * How the primary is restarted:
    * - `first`: in place before the standbys, because settings such as `max_connections` must not be
    *   lower on a standby than on the primary.
-   * - `relieved`: as a standby, after a switchover.
+   * - `switchover`: as a standby, after a switchover.
    * - `last`: in place after the standbys, because none of them can take over without a loss.
    */
-  readonly primary: 'first' | 'relieved' | 'last';
+  readonly primary: 'first' | 'switchover' | 'last';
   /** Set if a user started it with `pgswarm restart --switchover`. */
   readonly isRequested?: true;
 }
@@ -461,7 +461,7 @@ export interface DataLoss {
    * Set if the user discarded the data by accepting a restore. Otherwise, the data was lost in a
    * failover.
    */
-  readonly isGivenUp?: true;
+  readonly isDiscarded?: true;
   /** Set if the lost commits were never acknowledged by the synchronous standbys. */
   readonly isUnacknowledged?: true;
   /** The OIDs of the subscriptions that may have lost changes; absent if none. */
@@ -475,7 +475,7 @@ export type RoleChangeCause =
   /** The primary still sends reports but cannot accept writes. */
   | 'unusable'
   /** A switchover is needed so that the primary can be restarted. */
-  | 'turn';
+  | 'restart';
 
 export interface RoleChange {
   /** A unique ID of the form `<term>.<number>`. */
@@ -496,7 +496,7 @@ export interface RoleChange {
    * writing. The standbys are asked for their LSNs once the old primary is known to have stopped
    * writing, so the LSNs that they report are final.
    */
-  readonly harmless: string | null;
+  readonly stopEvidence: string | null;
   /** The old primary's last known LSN. */
   readonly knownLsn: Lsn | null;
   /** The spec generation that was in effect when the role change began. */
@@ -664,7 +664,7 @@ export function createInitialClusterState(
     term: 0,
     primary: null,
     systemIdentifier: null,
-    initialising: null,
+    initializingServer: null,
     volumes: {},
     timeline: null,
     contract: null,
@@ -681,7 +681,7 @@ export function createInitialClusterState(
     backup: null,
     lastBackup: null,
     schedules: {},
-    rehearsal: null,
+    scratchRestore: null,
     lastDrill: null,
     drillSchedule: null,
     lastPreview: null,
@@ -690,7 +690,7 @@ export function createInitialClusterState(
     losses: [],
     changes: 0,
     change: null,
-    refusal: null,
+    abortedSwitchover: null,
     lastChange: null,
     events: [],
   };

@@ -144,7 +144,7 @@ function assignmentFromRecord(view: ClusterView, server: ServerView): Assignment
     settings: {
       ...buildInstanceSettings(
         effective,
-        server.name === state.primary ? undefined : server.spec.late,
+        server.name === state.primary ? undefined : server.spec.delayed,
       ),
       ...(misreadsOffSiteSettings(server, spec)
         ? { retention: { keep: null, maxAgeMs: null } }
@@ -220,7 +220,7 @@ function scratchRestoreOrder(
   server: ServerView,
 ): ScratchRestoreInstruction | null {
   const { name, lastReport, asPrimary, asStandby } = server;
-  const begun = state.rehearsal?.begun;
+  const begun = state.scratchRestore?.begun;
   if (begun?.server !== name || hasHigherPriorityWork(state, name)) return null;
   const isUnderWay = lastReport?.scratchRestore?.id === begun.order.id;
   return isUnderWay || (asPrimary ?? asStandby) !== null ? begun.order : null;
@@ -345,10 +345,13 @@ export function collectFlushLsns(view: ClusterView): Readonly<Record<string, Lsn
 }
 
 /**
- * Builds a server's settings from the spec. `late` holds the delayed standby settings. Callers must
+ * Builds a server's settings from the spec. `delayed` holds the delayed standby settings. Callers must
  * omit it for the primary, because a promoted delayed standby must accept connections.
  */
-function buildInstanceSettings(spec: Spec, late: DelayedStandbySpec | undefined): InstanceSettings {
+function buildInstanceSettings(
+  spec: Spec,
+  delayed: DelayedStandbySpec | undefined,
+): InstanceSettings {
   const { version, parameters, hba, database, owner } = spec.postgres;
   const { network, backup } = spec;
   const { retention } = backup;
@@ -367,7 +370,7 @@ function buildInstanceSettings(spec: Spec, late: DelayedStandbySpec | undefined)
     ...(spec.tls?.mode === 'required' ? { isTlsRequired: true as const } : {}),
     ...(spec.postgres.allowMd5Passwords === true ? { allowsMd5Passwords: true as const } : {}),
   };
-  return late === undefined ? settings : { ...settings, late };
+  return delayed === undefined ? settings : { ...settings, delayed };
 }
 
 /**
@@ -389,7 +392,8 @@ function buildLogicalSettings(
  * Whether a standby replicates from the archive and therefore needs completed WAL segments. Other
  * standbys and their archives also receive the segment that is still being written.
  */
-const usesArchiveReplication = ({ late }: ServerSpec): boolean => late?.replication === 'archive';
+const usesArchiveReplication = ({ delayed }: ServerSpec): boolean =>
+  delayed?.replication === 'archive';
 
 /**
  * Returns the ID of the active roll call, or null if there is none. A roll call runs while the old
@@ -404,7 +408,7 @@ const activeRollCall = ({ change }: ClusterState): string | null =>
  * the old primary can accept writes, so that its final writes are not lost.
  */
 const isFinalRollCall = ({ change }: ClusterState): boolean =>
-  change?.phase === 'electing' && change.harmless !== null;
+  change?.phase === 'electing' && change.stopEvidence !== null;
 
 function reportEveryMs({ change }: ClusterState, server: string): number {
   if (change?.phase === 'electing') return ELECTING_REPORT_INTERVAL_MS;
@@ -456,7 +460,7 @@ function bootstrapTask(
   { state, spec }: ClusterView,
   { name, volume, report }: ServerView,
 ): AssignedTask {
-  if (state.initialising !== name) return wait('the cluster has no primary yet');
+  if (state.initializingServer !== name) return wait('the cluster has no primary yet');
   if (isRecoverySourceMissing(spec, state)) {
     return wait('the cluster file does not specify a backup to restore');
   }

@@ -19,7 +19,10 @@ const EVENTS_MIN_BYTES = 50_000;
  * These fields are copied from the spec and must not be truncated. Their size is already bounded by
  * the size limit of the spec record.
  */
-const VERBATIM: readonly string[] = ['.backup.begun.order.spec', '.rehearsal.begun.order.query'];
+const VERBATIM: readonly string[] = [
+  '.backup.begun.order.spec',
+  '.scratchRestore.begun.order.query',
+];
 
 /**
  * Truncates long strings and drops old events. Decisions are not affected, because names, IDs and

@@ -49,7 +49,7 @@ export function findBackupResult(states: RequestStates): BackupResult | null {
   const [first, ...others] = listLaterEvents(states, ['backup', 'backup-end']);
   const isOwn =
     first?.rule === 'backup'
-      ? result.isCalledOff === true && others.length === 0
+      ? result.isCancelled === true && others.length === 0
       : first?.at === result.at;
   return isOwn ? result : null;
 }
@@ -57,11 +57,11 @@ export function findBackupResult(states: RequestStates): BackupResult | null {
 /** Like `findBackupResult`, but for a restore drill or preview. */
 export function findScratchRestoreResult(states: RequestStates): ScratchRestoreResult | null {
   const { pending, current } = states;
-  const isDrill = pending.rehearsal?.request.kind === 'drill';
+  const isDrill = pending.scratchRestore?.request.kind === 'drill';
   const result = isDrill ? current.lastDrill : current.lastPreview;
   if (result === null) return null;
   // A different ID proves nothing, because an interrupted attempt is repeated under a new ID.
-  if (result.id === pending.rehearsal?.begun?.order.id) return result;
+  if (result.id === pending.scratchRestore?.begun?.order.id) return result;
   const [first] = listLaterEvents(states, [isDrill ? 'drill' : 'restore', 'rehearsal-end']);
   return first?.rule === 'rehearsal-end' && first.at === result.at ? result : null;
 }
@@ -69,7 +69,7 @@ export function findScratchRestoreResult(states: RequestStates): ScratchRestoreR
 /** Whether the rolling restart that was pending has reached all of its remaining servers. */
 export function hasRestartCompleted(states: RequestStates): boolean {
   const { term, restart } = states.pending;
-  const lastTerm = restart?.rollout?.primary === 'relieved' ? term + 1 : term;
+  const lastTerm = restart?.rollout?.primary === 'switchover' ? term + 1 : term;
   const events = listLaterEvents(states, ['restart', 'restart-next'], lastTerm);
   const remaining = restart?.servers ?? [];
   return remaining.every((_, index) => events[index]?.rule === 'restart-next');

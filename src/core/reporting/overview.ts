@@ -4,7 +4,7 @@
 import { getConditionSummary } from './conditions/summaries';
 import { type Decision, type RuleFinding } from '../reconcile/decide';
 import { formatOffSiteSummary } from '../backups/off-site/summary';
-import { type ClusterEvent, type ClusterState, type RoleChange } from '../model/state';
+import { type ClusterEvent, type ClusterState } from '../model/state';
 import { type ClusterPhase, type ServerStatus, type ClusterStatus } from './status';
 import { describeStep } from '../model/steps';
 import { applicationNetworkName, endpointAlias } from '../base/names';
@@ -12,6 +12,7 @@ import { type ClusterView } from '../model/situation';
 import { isMeasurementFresh } from '../model/evidence';
 import { ACTIVITY_MEASUREMENT } from './conditions/activity';
 import { type ServerActivity } from '../model/protocol';
+import { publishRoleChange, type PublishedRoleChange } from './published';
 
 export interface DashboardData {
   /** The current time on the operator leader, in ISO 8601 format. */
@@ -48,7 +49,7 @@ export interface ClusterDetail extends ClusterStatus {
   /** The cluster's recent events, oldest first. */
   readonly events: readonly ClusterEvent[];
   /** The role change in progress. */
-  readonly change: RoleChange | null;
+  readonly change: PublishedRoleChange | null;
   /** The names of the current synchronous standbys. */
   readonly synchronousStandbys: readonly string[];
   /** The off-site status as text; null if no off-site copy is configured. */
@@ -92,7 +93,7 @@ export function buildClusterDetail(
     ...status,
     headlines: buildConditionSummaries(status),
     events,
-    change,
+    change: change && publishRoleChange(change),
     synchronousStandbys: sync.wanted?.names ?? [],
     offSiteSummary: status.offSite === undefined ? null : formatOffSiteSummary(status.offSite),
     steps: steps.map(describeStep),

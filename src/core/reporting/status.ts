@@ -1,7 +1,6 @@
 /** The cluster status shown to users. The format of `status -o json` is a stable interface. */
 import { describeCorruption } from '../databases/activity/corruption';
 import { type ArchiveStatus } from '../backups/archive/status';
-import { type BackupResult } from '../model/types/backup';
 import { type ScratchRestoreResult } from '../model/types/restore';
 import { isSameImage, getRecordedImage } from '../swarm/services/image';
 import {
@@ -41,7 +40,6 @@ import { type ServerView, type ClusterView } from '../model/situation';
 import { type SpecSource, type AppliedGitRevision } from '../model/spec/spec';
 import {
   type LastRoleChange,
-  type DataLoss,
   type PrimaryOverride,
   type ClusterPause,
   type PromotionRequest,
@@ -88,6 +86,12 @@ import { listEndpointAddresses } from '../swarm/endpoint/addresses';
 import { publishesEndpointPorts, publishesServerPorts } from '../model/spec/published-ports';
 import { endpointAlias, POSTGRES_PORT } from '../base/names';
 import { describeSyncSet } from '../model/sync-sets';
+import {
+  publishBackupResult,
+  publishDataLoss,
+  type PublishedBackupResult,
+  type PublishedDataLoss,
+} from './published';
 
 export interface ClusterStatus {
   readonly cluster: string;
@@ -130,9 +134,9 @@ export interface ClusterStatus {
   /** The primary's lease, or null if the primary does not need one. */
   readonly lease: PrimaryLeaseStatus | null;
   /** Data lost in failovers, newest last. */
-  readonly losses: readonly DataLoss[];
+  readonly losses: readonly PublishedDataLoss[];
   /** Data that was discarded when the user accepted an in-place restore, newest last. */
-  readonly givenUp: readonly DataLoss[];
+  readonly givenUp: readonly PublishedDataLoss[];
   readonly servers: readonly ServerStatus[];
   readonly conditions: readonly Condition[];
   /** The cluster's warnings. Operators older than 0.3.0 omit this field. */
@@ -146,7 +150,7 @@ export interface ClusterStatus {
   readonly operations?: readonly OperationStatus[];
   /** A description of the requested or running backup; null if there is none. */
   readonly backupUnderWay: string | null;
-  readonly lastBackup: BackupResult | null;
+  readonly lastBackup: PublishedBackupResult | null;
   /** A description of the requested or running restore drill or preview; null if there is none. */
   readonly rehearsalUnderWay: string | null;
   readonly lastDrill: ScratchRestoreResult | null;
@@ -302,8 +306,8 @@ export function buildClusterStatus(
     request: state.request,
     synchronous: synchronousOf(view),
     lease: leaseOf(view),
-    losses: state.losses.filter(({ isGivenUp }) => isGivenUp !== true),
-    givenUp: state.losses.filter(({ isGivenUp }) => isGivenUp === true),
+    losses: state.losses.filter(({ isDiscarded }) => isDiscarded !== true),
+    givenUp: state.losses.filter(({ isDiscarded }) => isDiscarded === true).map(publishDataLoss),
     servers: view.servers.map((server) => serverStatus(view, server)),
     conditions,
     warnings: collectWarnings(view),
@@ -312,7 +316,7 @@ export function buildClusterStatus(
     lastChange: getReportedLastChange(state),
     operations: buildOperationStatuses(view),
     backupUnderWay: findingMessage('backup-waits', decision),
-    lastBackup: state.lastBackup,
+    lastBackup: state.lastBackup && publishBackupResult(state.lastBackup),
     rehearsalUnderWay: findingMessage('rehearsal-waits', decision),
     lastDrill: state.lastDrill,
     backups: buildBackupStatuses(view),

@@ -114,7 +114,7 @@ function assertNoMissedRestore(
   cause: Error,
 ): void {
   const { task, settings } = state.values.assignment ?? {};
-  if (task?.kind !== 'standby' || settings?.late !== undefined) return;
+  if (task?.kind !== 'standby' || settings?.delayed !== undefined) return;
   if (timeline >= (task.readsFromTimeline ?? 0)) return;
   const message = `could not check whether this server has rows that a restore discarded, because ${task.upstream.server} is unreachable: ${cause.message}`;
   throw new OperatingError('transient', 'UpstreamUnreachable', message, cause);

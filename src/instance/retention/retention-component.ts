@@ -67,11 +67,12 @@ export class RetentionComponent implements InstanceComponent {
  * any timeline.
  */
 function buildRetentionContext(
-  { retention, late, archive }: InstanceSettings,
+  { retention, delayed, archive }: InstanceSettings,
   report: PostgresReport,
 ): Omit<RetentionContext, 'leaderMs'> {
   const standby = report.state === 'standby' ? report : null;
-  const isFollowing = standby?.receiver?.status === 'streaming' || late?.replication === 'archive';
+  const isFollowing =
+    standby?.receiver?.status === 'streaming' || delayed?.replication === 'archive';
   return {
     rules: retention,
     offSiteRules: mergeOffSiteRetention(retention, archive.remote?.retention),

@@ -11,6 +11,8 @@ import {
   stateRecordName,
 } from '../../../src/core/base/names';
 import { nodes, type Pair } from './clusters';
+import { encodeSpecRecord } from '../../../src/adapters/stored/spec-record';
+import { encodeStateRecord } from '../../../src/adapters/stored/state-record';
 
 interface Config {
   readonly ID: string;
@@ -41,8 +43,12 @@ export class DockerStandIn {
   constructor(pairs: readonly Pair[]) {
     this.#parts = pairs.map((pair) => ({ name: pair.name, lists: listsOf(pair) }));
     for (const { name, record, state } of pairs) {
-      this.#write(specRecordName(name), { [RECORD_PAYLOAD_LABEL]: JSON.stringify(record) });
-      this.#write(stateRecordName(name), { [RECORD_PAYLOAD_LABEL]: JSON.stringify(state) });
+      this.#write(specRecordName(name), {
+        [RECORD_PAYLOAD_LABEL]: JSON.stringify(encodeSpecRecord(record)),
+      });
+      this.#write(stateRecordName(name), {
+        [RECORD_PAYLOAD_LABEL]: JSON.stringify(encodeStateRecord(state)),
+      });
     }
     this.#server = createServer((request, response) => void this.#serve(request, response));
   }

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type ClusterState } from '../../../src/core/model/state';
 import { recordFolder } from '../recorded';
+import { decodeStateRecord } from '../../../src/adapters/stored/state-record';
 
 export interface Moment {
   readonly state: ClusterState;
@@ -15,5 +16,9 @@ export type StoredHistories = Readonly<Record<'before' | 'after', Moment>>;
 export const historiesFile = (version: string): string =>
   join(recordFolder(version), 'histories.json');
 
-export const storedHistories = (version: string): StoredHistories =>
-  JSON.parse(readFileSync(historiesFile(version), 'utf8')) as StoredHistories;
+export function storedHistories(version: string): StoredHistories {
+  const text = readFileSync(historiesFile(version), 'utf8');
+  return JSON.parse(text, (key, value: unknown) =>
+    key === 'state' ? decodeStateRecord(value) : value,
+  ) as StoredHistories;
+}

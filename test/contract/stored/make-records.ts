@@ -39,9 +39,9 @@ const STATES: Readonly<Record<string, Partial<ClusterState>>> = {
       server: 'pg2',
       at,
       problem: 'called off by ada',
-      isCalledOff: true,
+      isCancelled: true,
     },
-    rehearsal: {
+    scratchRestore: {
       request: {
         kind: 'drill',
         target: DRILL_RECOVERY_TARGET,
@@ -84,7 +84,7 @@ const STATES: Readonly<Record<string, Partial<ClusterState>>> = {
       phase: 'electing',
       reason: 'the disk is full',
       cause: 'unusable',
-      harmless: null,
+      stopEvidence: null,
       knownLsn: '0/4000060',
       generation: 1,
       startedAt: at,
@@ -114,7 +114,9 @@ const STATES: Readonly<Record<string, Partial<ClusterState>>> = {
       stoppedAt: at,
     },
     restoredTerms: [1],
-    losses: [{ term: 1, server: 'pg2', at, estimatedBytes: 112, measured: null, isGivenUp: true }],
+    losses: [
+      { term: 1, server: 'pg2', at, estimatedBytes: 112, measured: null, isDiscarded: true },
+    ],
   },
   recreated: {
     incarnation: 'second',
@@ -156,7 +158,7 @@ const STATES: Readonly<Record<string, Partial<ClusterState>>> = {
       to: 'pg2',
       phase: 'promoting',
       reason: 'its lease expired',
-      harmless: 'its lease expired',
+      stopEvidence: 'its lease expired',
       knownLsn: '0/5000060',
       generation: 1,
       startedAt: at,
@@ -165,7 +167,7 @@ const STATES: Readonly<Record<string, Partial<ClusterState>>> = {
       assessedTerm: 3,
       earlierTerms: [2],
     },
-    refusal: {
+    abortedSwitchover: {
       ...{ generation: 1, to: 'pg2', because: 'it did not catch up', at, attempts: 1 },
       ...{ hasCausedDowntime: true, stoppedAt: at, writeGapMs: 900 },
     },
@@ -243,7 +245,7 @@ const STATES: Readonly<Record<string, Partial<ClusterState>>> = {
       {
         name: 'late',
         port: 5433,
-        late: { replication: 'archive', hotStandby: true, applyDelayMs: 3_600_000 },
+        delayed: { replication: 'archive', hotStandby: true, applyDelayMs: 3_600_000 },
         hasOnlyCopies: true,
       },
     ],
@@ -253,7 +255,7 @@ const STATES: Readonly<Record<string, Partial<ClusterState>>> = {
     restart: {
       id: '2.3',
       servers: ['pg1'],
-      rollout: { because: 'ada requested it', primary: 'relieved', isRequested: true },
+      rollout: { because: 'ada requested it', primary: 'switchover', isRequested: true },
     },
     lastChange: {
       kind: 'failover',
@@ -306,7 +308,7 @@ const STATES: Readonly<Record<string, Partial<ClusterState>>> = {
     },
     overrideNotice: { term: 1, timeline: 1, lsn: '0/4000060', afterRevision: 7 },
     request: { to: 'pg2', at, by: 'ada', acceptsLoss: false, primaryIsDead: false, waitMs: 60_000 },
-    refusal: {
+    abortedSwitchover: {
       ...{ generation: 1, to: 'pg2', because: 'it stopped reporting', at, attempts: 1 },
       ...{ hasCausedDowntime: true, isDueToFailure: true, stoppedAt: at },
     },
@@ -352,7 +354,7 @@ const STATES: Readonly<Record<string, Partial<ClusterState>>> = {
     },
     lastBackup: { ...FAILED_BACKUP, requestedAt: at },
     scheduleFailures: [{ ...FAILED_BACKUP, incremental: false, requestedAt: at }],
-    rehearsal: {
+    scratchRestore: {
       request: { ...DUMP_PREVIEW, server: null, by: 'ada', at },
       begun: { server: 'pg2', term: 1, at, order: { ...DUMP_PREVIEW, id: 'p1', query: null } },
     },

@@ -7,6 +7,8 @@ import { type Store } from '../../../src/core/model/ports';
 import { type ClusterSnapshot } from '../../../src/core/model/situation';
 import { recordFolder } from '../recorded';
 import { encodeObservation, decodeObservation } from '../../../src/adapters/control/codec';
+import { decodeSpecRecord, encodeSpecRecord } from '../../../src/adapters/stored/spec-record';
+import { decodeStateRecord, encodeStateRecord } from '../../../src/adapters/stored/state-record';
 
 /** Specs of Swarm configs, by name. */
 export type Configs = Record<string, { readonly Name: string }>;
@@ -28,11 +30,15 @@ export function storedRecords(version: string): StoredRecords {
 
 export const encodeSnapshot = (snapshot: ClusterSnapshot): unknown => ({
   ...snapshot,
+  record: encodeSpecRecord(snapshot.record),
+  state: snapshot.state && encodeStateRecord(snapshot.state),
   observation: encodeObservation(snapshot.observation),
 });
 
 export const decodeSnapshot = (stored: ClusterSnapshot): ClusterSnapshot => ({
   ...stored,
+  record: decodeSpecRecord(stored.record),
+  state: decodeStateRecord(stored.state),
   observation: decodeObservation(stored.observation),
 });
 

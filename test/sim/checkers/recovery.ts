@@ -66,12 +66,12 @@ function missingOfSettings(world: World): string | null {
   const { spec, state } = world;
   if (spec.replication.synchronous?.durability === 'required') return null;
   const wanted = JSON.stringify(spec.postgres.parameters);
-  const late = spec.servers.find(
+  const delayed = spec.servers.find(
     ({ name }) =>
       (spec.sharedStorage === undefined || name === state?.primary) &&
       JSON.stringify(world.postgresOf(name)?.startedWith) !== wanted,
   );
-  return late === undefined ? null : `the settings of ${late.name} differ from the spec`;
+  return delayed === undefined ? null : `the settings of ${delayed.name} differ from the spec`;
 }
 
 /** The number of standbys that commits should wait for, according to the manual. */
@@ -83,7 +83,8 @@ export function countAwaitedStandbys(world: World): number {
   const primary = world.state?.primary ?? '';
   const standbys = servers
     .filter(
-      ({ name, late }) => name !== primary && late === undefined && failover.priorities[name] !== 0,
+      ({ name, delayed }) =>
+        name !== primary && delayed === undefined && failover.priorities[name] !== 0,
     )
     .map(({ name }) => name);
   const nodes = new Set([primary, ...standbys].map((name) => world.server(name)?.node));

@@ -51,10 +51,10 @@ export function findDifference(world: World, findings: readonly RuleFinding[]): 
 /** A cascading standby cannot acknowledge commits, so too few direct ones suspend the cascade. */
 function hasEnoughDirectStandbys({ servers, primary, replication, failover }: Spec): boolean {
   const direct = servers.filter(
-    ({ name, upstream = primary, late }) =>
+    ({ name, upstream = primary, delayed }) =>
       name !== primary &&
       upstream === primary &&
-      late === undefined &&
+      delayed === undefined &&
       failover.priorities[name] !== 0,
   );
   return direct.length >= (replication.synchronous?.number ?? 1);
@@ -84,13 +84,13 @@ export function countNecessarySwitchovers(before: Spec, after: Spec): number {
 
 const isRegular = (name: string, { servers, failover }: Spec): boolean =>
   failover.priorities[name] !== 0 &&
-  servers.every((each) => each.name !== name || each.late === undefined);
+  servers.every((each) => each.name !== name || each.delayed === undefined);
 
 /** Whether a file keeps its servers on different nodes, and has a standby that can be promoted. */
 const allowsFailover = ({ servers, primary, failover }: Spec): boolean =>
   failover.mode === 'automatic' &&
   new Set(servers.map(({ node }) => JSON.stringify(node))).size === servers.length &&
-  servers.some(({ name, late }) => name !== primary && late === undefined);
+  servers.some(({ name, delayed }) => name !== primary && delayed === undefined);
 
 /**
  * Whether a standby must be promoted if the primary's node is lost now (E3). Nothing is owed while

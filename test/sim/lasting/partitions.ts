@@ -24,7 +24,7 @@ const DIVIDED = { name: 'overlay divided', begin: () => () => undefined };
 /** Whether this part has an operator, enough servers, and either the primary or all of its standbys. */
 function isSelfSufficient(world: World, part: readonly SimNode[]): boolean {
   const { servers, replication } = world.spec;
-  const usable = servers.filter(({ late }) => late === undefined).map(({ name }) => name);
+  const usable = servers.filter(({ delayed }) => delayed === undefined).map(({ name }) => name);
   const inside = usable.filter((name) => part.includes(world.server(name)!.node));
   const needed = replication.synchronous?.durability === 'required' ? 2 : 1;
   return (

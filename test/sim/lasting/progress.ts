@@ -243,7 +243,7 @@ export class Progress {
       primaryIsDead,
     });
     world.trace('user', () => `promote ${request.to}${flags}`);
-    world.changeState((state) => ({ ...state, request, refusal: null }));
+    world.changeState((state) => ({ ...state, request, abortedSwitchover: null }));
     world.swarm.announce('config', specRecordName(world.cluster));
   }
 }

@@ -9,6 +9,7 @@ import { type Network } from '../kernel/network';
 import { type SimProcess } from '../kernel/process';
 import { type Random } from '../kernel/random';
 import { type Scheduler } from '../kernel/scheduler';
+import { decodeRecord, encodeRecord } from '../../../src/adapters/stored/records';
 
 /** A node that is or can become a manager. */
 export interface Manager {
@@ -141,7 +142,8 @@ export class Raft {
 
   #write<T>(name: string, value: T): StoredRecord<T> {
     this.#index += 1;
-    const record = { name, id: name, version: this.#index, value };
+    const stored: unknown = JSON.parse(JSON.stringify(encodeRecord(name, value)));
+    const record = { name, id: name, version: this.#index, value: decodeRecord(name, stored) as T };
     this.#records.set(name, record);
     this.#options.onChange(name);
     return record;

@@ -35,7 +35,7 @@ const switching: RoleChange = {
   to: 'pg2',
   phase: 'checkpointing',
   reason: 'declared in generation 2',
-  harmless: null,
+  stopEvidence: null,
   knownLsn: null,
   generation: 2,
   startedAt: '2026-01-01T00:10:00.000Z',
@@ -478,8 +478,8 @@ describe('commands', () => {
 
   describe('restore --preview', () => {
     const words = 'restored to 2026-11-21T17:14:59Z';
-    const ready = becomes(({ rehearsal }) => ({
-      rehearsal: rehearsal && {
+    const ready = becomes(({ scratchRestore: rehearsal }) => ({
+      scratchRestore: rehearsal && {
         ...rehearsal,
         begun: {
           server: 'pg2',
@@ -505,7 +505,7 @@ describe('commands', () => {
         ready,
       );
       expect([ran.code, lastEvent(ran)], ran.text).to.deep.equal([0, 'restore']);
-      const request = ran.state.rehearsal!.request;
+      const request = ran.state.scratchRestore!.request;
       expect(request.target.point).to.deep.equal({ kind: 'time', time: '2026-11-21T17:14:59Z' });
       expect([request.kind, request.target.action]).to.deep.equal(['preview', 'promote']);
       expect(ran.text).to.include(`${words}. Cluster orders is unchanged.`);
@@ -514,7 +514,7 @@ describe('commands', () => {
 
     it('requires no recovery target action with --latest', async () => {
       const ran = await type('restore orders --preview --latest --wait 1');
-      expect(ran.state.rehearsal?.request.target.action).to.equal('promote');
+      expect(ran.state.scratchRestore?.request.target.action).to.equal('promote');
     });
 
     for (const [what, options, says] of [
@@ -528,7 +528,7 @@ describe('commands', () => {
     ] as const) {
       it(`refuses ${what}`, async () => {
         const ran = await type(`restore orders --preview ${options}`.trim());
-        expect([ran.code, ran.state.rehearsal]).to.deep.equal([1, null]);
+        expect([ran.code, ran.state.scratchRestore]).to.deep.equal([1, null]);
         expect(ran.text).to.match(says);
       });
     }
@@ -537,8 +537,11 @@ describe('commands', () => {
       const target = DRILL_RECOVERY_TARGET;
       const request = { kind: 'preview', target, backup: null, server: null } as const;
       const rehearsal = { request: { ...request, by: 'bob', at: REQUEST.at }, begun: null };
-      const ran = await type('restore orders --end-preview', withState(pair, { rehearsal }));
-      expect([ran.code, ran.state.rehearsal]).to.deep.equal([0, null]);
+      const ran = await type(
+        'restore orders --end-preview',
+        withState(pair, { scratchRestore: rehearsal }),
+      );
+      expect([ran.code, ran.state.scratchRestore]).to.deep.equal([0, null]);
       expect((await type('restore orders --end-preview')).text).to.include('There is no preview');
     });
   });
@@ -551,7 +554,10 @@ describe('commands', () => {
       durations: { unpackMs: 1000, recoverMs: 3000, checkMs: 1 },
     };
     const ended = (problem: RecoveryProblem | null): Partial<World> =>
-      endsBy(['rehearsal-end'], { rehearsal: null, lastDrill: { ...result, ...outcome, problem } });
+      endsBy(['rehearsal-end'], {
+        scratchRestore: null,
+        lastDrill: { ...result, ...outcome, problem },
+      });
 
     it('requests a drill, waits and prints the duration', async () => {
       const ran = await type('drill orders', pair, ended(null));
@@ -576,14 +582,14 @@ describe('commands', () => {
         server: null,
       } as const;
       const rehearsal = { request: { ...request, by: 'bob', at: REQUEST.at }, begun: null };
-      const underWay = withState(pair, { rehearsal });
+      const underWay = withState(pair, { scratchRestore: rehearsal });
       const second = await type('drill orders', underWay);
       expect(second.code).to.equal(1);
       expect(second.text).to.match(
         /requested by bob .*Cancel it with: pgswarm drill orders --cancel/s,
       );
       const ran = await type('drill orders --cancel', underWay);
-      expect([ran.code, ran.state.rehearsal]).to.deep.equal([0, null]);
+      expect([ran.code, ran.state.scratchRestore]).to.deep.equal([0, null]);
       expect((await type('drill orders --cancel')).text).to.include(
         'No restore drill is in progress.',
       );
@@ -780,7 +786,7 @@ describe('commands', () => {
 
     it('switches over although an earlier attempt interrupted writes', async () => {
       const attempt = { generation: 1, to: 'pg2', because: 'test', at: pair.now, attempts: 1 };
-      const held = withState(pair, { refusal: { ...attempt, hasCausedDowntime: true } });
+      const held = withState(pair, { abortedSwitchover: { ...attempt, hasCausedDowntime: true } });
       const ran = await type('restart orders --switchover', held, { acts });
       expect([ran.code, ran.state.term]).to.eql([0, pair.state!.term + 2]);
     });
@@ -802,7 +808,7 @@ describe('commands', () => {
     });
 
     it('cancels a requested switchover restart, but not an automatic update', async () => {
-      const rollout = { because: 'test', primary: 'relieved' } as const;
+      const rollout = { because: 'test', primary: 'switchover' } as const;
       for (const isRequested of [true, false]) {
         const restart = {
           id: 'r',
@@ -1014,15 +1020,25 @@ describe('commands', () => {
     };
 
     it('reports why the operator aborted the switchover', async () => {
-      const given = becomes(({ request }) => (request === null ? {} : { refusal }));
-      const ran = await type('promote orders pg2', withState(pair, { refusal }), given);
+      const given = becomes(({ request }) =>
+        request === null ? {} : { abortedSwitchover: refusal },
+      );
+      const ran = await type(
+        'promote orders pg2',
+        withState(pair, { abortedSwitchover: refusal }),
+        given,
+      );
       expect([ran.code, ran.state.request]).to.deep.equal([1, null]);
       expect(ran.text).to.include('the switchover was aborted: pg2 did not catch up within 10 s');
     });
 
     it('ignores an earlier aborted switchover', async () => {
-      const ran = await type('promote orders pg2', withState(pair, { refusal }), done);
-      expect([ran.code, ran.state.refusal]).to.deep.equal([0, null]);
+      const ran = await type(
+        'promote orders pg2',
+        withState(pair, { abortedSwitchover: refusal }),
+        done,
+      );
+      expect([ran.code, ran.state.abortedSwitchover]).to.deep.equal([0, null]);
     });
 
     it('withdraws a pending request when given the current primary', async () => {

@@ -28,7 +28,7 @@ describe('the warning about commits that a failover lost', () => {
     ['the end of their timeline', { latest: true, timeline: '1' }, {}, 1],
     ['the end of the current timeline', { latest: true }, {}, 0],
     ['commits that no standby confirmed', { time: at(13) }, { isUnacknowledged: true }, 1],
-    ['commits that a restore discarded', { time: at(13) }, { isGivenUp: true }, 0],
+    ['commits that a restore discarded', { time: at(13) }, { isDiscarded: true }, 0],
   ];
   for (const [name, options, changes, count] of cases) {
     it(`is ${count > 0 ? 'given' : 'not given'} for ${name}`, () => {

@@ -3,6 +3,15 @@ import { storedRecords, storeOn } from '../../contract/stored/records';
 import { takenAway } from '../../contract/taken-away';
 import { versionsSince } from '../../support/releases';
 import { settle } from '../../support/world';
+import { encodeRecord } from '../../../src/adapters/stored/records';
+import { type ClusterState } from '../../../src/core/model/state';
+
+/** Returns a decoded record under the stored names, which the releases also used in memory. */
+function asRead(name: string, value: unknown): unknown {
+  const stored = encodeRecord(name, value) as object;
+  if (!name.endsWith('.state')) return stored;
+  return { ...stored, contract: (value as ClusterState).contract };
+}
 
 for (const version of versionsSince('0.2.0')) {
   describe(`records stored by ${version}`, () => {
@@ -14,9 +23,9 @@ for (const version of versionsSince('0.2.0')) {
         name === 'pgswarm.renewing.state' ? { ...(stored as object), contract: null } : stored;
       it(`keep every value of ${name} when read and written again`, async () => {
         const read = await storeOn(configs).read(name);
-        expect(takenAway(value, read?.value)).to.deep.equal([]);
+        expect(takenAway(value, asRead(name, read?.value))).to.deep.equal([]);
         const rewritten = await storeOn({}).create(name, read?.value, {});
-        expect(takenAway(value, rewritten.value)).to.deep.equal([]);
+        expect(takenAway(value, asRead(name, rewritten.value))).to.deep.equal([]);
       });
     }
 

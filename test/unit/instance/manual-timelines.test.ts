@@ -25,7 +25,7 @@ const at = pair.now;
 function forcing(changes: Partial<ClusterState>): ClusterView {
   const electing = beginFailover(
     { ...pair.state!, ...changes },
-    { generation: 1, at, reason: 'lost', harmless: 'exited', knownLsn: LSN },
+    { generation: 1, at, reason: 'lost', stopEvidence: 'exited', knownLsn: LSN },
   );
   const request = { to: 'pg2', at, by: 'ada', acceptsLoss: true, primaryIsDead: true };
   const { currentAssignment } = pair.observation.reports['pg2']!.report;

@@ -94,12 +94,12 @@ describe('a cluster from a recovery file', () => {
     for (const changes of [{}, { archive, bootstrap: restoreOf('ancestor') }]) {
       const { situation, decision } = recover(changes);
       expect(decision.rule).to.equal('recovery-data-missing');
-      expect(situation.state).to.include({ initialising: null, systemIdentifier: null });
+      expect(situation.state).to.include({ initializingServer: null, systemIdentifier: null });
     }
   });
 
   it('does not run initdb if the bootstrap is removed during a restore', () => {
-    const situation = withState(recover({}).situation, { initialising: 'pg1' });
+    const situation = withState(recover({}).situation, { initializingServer: 'pg1' });
     expect(findAssignment(viewOf(situation), 'pg1')?.task.kind).to.equal('wait');
   });
 

@@ -177,7 +177,7 @@ const byRank =
  * acknowledge more WAL, so its LSN is not final.
  */
 const isStillStreaming = ({ asStandby }: ServerView, { change }: ClusterState): boolean =>
-  change !== null && change.harmless !== null && asStandby?.receiver?.status === 'streaming';
+  change !== null && change.stopEvidence !== null && asStandby?.receiver?.status === 'streaming';
 
 type PromotionBlocker = Omit<CandidateRejection, 'server'>;
 const transientBlocker = (because: string): PromotionBlocker => ({ because, isTransient: true });

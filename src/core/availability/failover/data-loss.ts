@@ -9,8 +9,8 @@ export const getDataLossStatus = ({ kind, loss }: LastRoleChange): DataLossStatu
   loss ?? (kind === 'failover' || kind === 'restore' ? 'unknown' : 'none');
 
 /** Whether the entry describes acknowledged commits that a failover lost or may have lost. */
-export const isDataLoss = ({ isGivenUp, isUnacknowledged }: DataLoss): boolean =>
-  isGivenUp !== true && isUnacknowledged !== true;
+export const isDataLoss = ({ isDiscarded, isUnacknowledged }: DataLoss): boolean =>
+  isDiscarded !== true && isUnacknowledged !== true;
 
 /** Such commits were never part of the cluster's history, so no change of primary lost them. */
 export const isFromManualPromotion = ({ measured }: DataLoss): boolean =>

@@ -67,7 +67,7 @@ export function findDisprovedDataLoss(view: ClusterView): DataLoss | null {
       (report.currentAssignment?.term ?? 0) > term
     );
   };
-  const loss = state.losses.find((each) => each.isGivenUp !== true && isDisproven(each));
+  const loss = state.losses.find((each) => each.isDiscarded !== true && isDisproven(each));
   // If commits can be acknowledged before they are flushed, the old primary's WAL cannot prove that
   // none were lost.
   return loss === undefined || allowsUnflushedCommits(spec, listCommitDefaults(view)) ? null : loss;

@@ -19,26 +19,26 @@ export function switchoverRetryDelayMs(attempts: number): number {
  * because a second failure at that moment is unlikely unless the switchover itself causes it.
  */
 export function findDowntimeObstacle(
-  { state: { refusal, cluster }, generation, situation }: ClusterView,
+  { state: { abortedSwitchover: aborted, cluster }, generation, situation }: ClusterView,
   target: ServerView,
 ): SwitchoverBlocker | null {
-  if (refusal?.generation !== generation || refusal.hasCausedDowntime !== true) return null;
-  if (refusal.isDueToFailure === true && refusal.attempts === 1) {
-    return findRetryWait(refusal, situation.now);
+  if (aborted?.generation !== generation || aborted.hasCausedDowntime !== true) return null;
+  if (aborted.isDueToFailure === true && aborted.attempts === 1) {
+    return findRetryWait(aborted, situation.now);
   }
-  const { writeGapMs } = refusal;
+  const { writeGapMs } = aborted;
   const duration = writeGapMs === undefined ? '' : ` for up to ${Math.ceil(writeGapMs / 1000)} s`;
-  const because = `the last attempt was aborted: ${refusal.because}. It interrupted writes${duration}, so it will not be retried automatically. To retry, change the spec or run: pgswarm promote ${cluster} ${target.name}`;
+  const because = `the last attempt was aborted: ${aborted.because}. It interrupted writes${duration}, so it will not be retried automatically. To retry, change the spec or run: pgswarm promote ${cluster} ${target.name}`;
   return { reason: 'SwitchoverGivenUp', because };
 }
 
 /** The delay begins when writes have resumed, which can be long after the abort. */
-export function findRetryWait(refusal: AbortedSwitchover, now: string): SwitchoverBlocker | null {
-  const { at: abortedAt, stoppedAt = abortedAt, writeGapMs = 0, attempts } = refusal;
+export function findRetryWait(aborted: AbortedSwitchover, now: string): SwitchoverBlocker | null {
+  const { at: abortedAt, stoppedAt = abortedAt, writeGapMs = 0, attempts } = aborted;
   const endedMs = Math.max(Date.parse(abortedAt), Date.parse(stoppedAt) + writeGapMs);
   const nextMs = endedMs + switchoverRetryDelayMs(attempts);
   if (Date.parse(now) >= nextMs) return null;
   const at = new Date(nextMs).toISOString();
-  const because = `the last attempt was aborted: ${refusal.because}. The switchover will be retried at ${at}, or sooner if the spec changes`;
+  const because = `the last attempt was aborted: ${aborted.because}. The switchover will be retried at ${at}, or sooner if the spec changes`;
   return { reason: 'SwitchoverGivenUp', because };
 }

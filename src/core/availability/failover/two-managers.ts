@@ -27,10 +27,10 @@ export function isPairOnOnlyManagers(
   if (nodes === undefined) return state?.contract === null;
   const managers = listManagers(nodes);
   if (managers.length !== 2) return false;
-  const placed = spec.servers.flatMap(({ name, node, late }) => {
+  const placed = spec.servers.flatMap(({ name, node, delayed }) => {
     const declared = resolveNode(node, nodes);
     const nodeId = state?.volumes[name]?.nodeId ?? ('nodeId' in declared ? declared.nodeId : null);
-    return late === undefined ? [{ name, nodeId }] : [];
+    return delayed === undefined ? [{ name, nodeId }] : [];
   });
   const own = placed.find(({ name }) => name === (state?.primary ?? spec.primary))?.nodeId;
   const others = managers.filter(({ id }) => id !== own);

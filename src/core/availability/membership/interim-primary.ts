@@ -11,7 +11,7 @@ export const listInterimPrimaries = (view: ClusterView): readonly ServerView[] =
     (each) =>
       ![view.spec.primary, view.state.primary].includes(each.name) &&
       view.situation.record.spec.servers.some(
-        ({ name, late }) => name === each.name && late === undefined,
+        ({ name, delayed }) => name === each.name && delayed === undefined,
       ) &&
       failoverPriority(each.name, view) > 0 &&
       !isFailing(each, view),

@@ -55,17 +55,20 @@ function listRemovedMembers(spec: Spec, state: ClusterState): readonly Member[] 
     .map((name) => members.find((each) => each.name === name) ?? { name, port: UNKNOWN_PORT });
 }
 
-const toServerSpec = ({ name, port, late }: Member, { volumes }: ClusterState): ServerSpec => ({
+const toServerSpec = ({ name, port, delayed }: Member, { volumes }: ClusterState): ServerSpec => ({
   name,
   node: { id: volumes[name]?.nodeId ?? '' },
   port,
-  ...(late === undefined ? {} : { late }),
+  ...(delayed === undefined ? {} : { delayed }),
 });
 
 /** A synchronous standby becomes a delayed standby only after another has taken its place. */
-const isDelayPostponed = ({ name, late }: ServerSpec, { members, sync }: ClusterState): boolean =>
-  late !== undefined &&
+const isDelayPostponed = (
+  { name, delayed }: ServerSpec,
+  { members, sync }: ClusterState,
+): boolean =>
+  delayed !== undefined &&
   sync.wanted?.names.includes(name) === true &&
-  members?.some((each) => each.name === name && each.late === undefined) === true;
+  members?.some((each) => each.name === name && each.delayed === undefined) === true;
 
-const withoutDelay = ({ late: _, ...server }: ServerSpec): ServerSpec => server;
+const withoutDelay = ({ delayed: _, ...server }: ServerSpec): ServerSpec => server;

@@ -51,14 +51,14 @@ function findReplicationBlocker(server: ServerView, view: ClusterView): string |
   const unlisted = remaining.find(
     (each) =>
       failoverPriority(each.name, view) > 0 &&
-      each.spec.late === undefined &&
+      each.spec.delayed === undefined &&
       isReceivingWal(each, view) &&
       contract?.peers.includes(each.name) === false,
   );
   if (unlisted !== undefined) return `${unlisted.name} is not a failover candidate yet`;
   const follower = remaining.find(({ report }) => report?.follows === server.name);
   if (follower !== undefined) return `${follower.name} still streams from it`;
-  if (server.spec.late !== undefined) return null;
+  if (server.spec.delayed !== undefined) return null;
   const streaming = listSubstitutes(server, view).filter((each) => isReceivingWal(each, view));
   // A primary that has no remaining successor restarts in place, and needs no standby meanwhile.
   const hasSuccessor = remaining.some(({ name }) => failoverPriority(name, view) > 0);

@@ -101,7 +101,7 @@ function isRolloutPostponed(server: ServerView, view: ClusterView): boolean {
     const hasNoTarget = targets.every((target) => findSwitchoverBlocker(view, target) !== null);
     if (targets.length > 0 && hasNoTarget) return true;
   }
-  if (isSwitchoverRequiredForRestart(state) && state.refusal !== null) return true;
+  if (isSwitchoverRequiredForRestart(state) && state.abortedSwitchover !== null) return true;
   const hasRestarted = server.report?.restartedFor === state.restart?.id;
   return (
     mayBeWorking(server, view) && !hasRestarted && findRestartBlocker(view, server.name) !== null

@@ -149,13 +149,13 @@ const findBackup: Finder = ({ cluster, backup }) =>
         },
       ];
 
-const findDrill: Finder = ({ cluster, rehearsal }) => {
-  if (rehearsal === null) return [];
-  const { kind, by, at } = rehearsal.request;
+const findDrill: Finder = ({ cluster, scratchRestore }) => {
+  if (scratchRestore === null) return [];
+  const { kind, by, at } = scratchRestore.request;
   return [
     {
       kind: 'drill',
-      stage: stageOf(rehearsal.begun !== null),
+      stage: stageOf(scratchRestore.begun !== null),
       request: 'drill',
       id: at,
       description: `${kind === 'drill' ? 'a restore drill' : 'a preview'} requested by ${by}`,

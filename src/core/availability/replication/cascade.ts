@@ -168,7 +168,8 @@ function directStreamingReason(view: ClusterView, server: ServerView): string | 
   if ((lastReport?.protocol ?? 1) < PROTOCOL_0_2_0) {
     return 'the server runs an earlier pgswarm version that does not support cascading replication';
   }
-  if (spec.late?.replication === 'archive') return 'the standby receives WAL only from the archive';
+  if (spec.delayed?.replication === 'archive')
+    return 'the standby receives WAL only from the archive';
   const { change, request } = view.state;
   if (name === change?.to || name === request?.to) return 'the standby is about to be promoted';
   return name === view.spec.primary ? 'the server is the declared primary' : null;

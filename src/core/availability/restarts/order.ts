@@ -16,24 +16,21 @@ export function nextServerToRestart({ restart, primary }: ClusterState): string 
 
 /** Whether the primary is the next server to restart and a switchover must happen first. */
 export const isSwitchoverRequiredForRestart = (state: ClusterState): boolean =>
-  state.restart?.rollout?.primary === 'relieved' && nextServerToRestart(state) === state.primary;
+  state.restart?.rollout?.primary === 'switchover' && nextServerToRestart(state) === state.primary;
 
 /** Whether the primary is the next server to restart, and no switchover is planned for that. */
 export const isInPlaceRestartDue = (state: ClusterState): boolean =>
   state.restart !== null &&
-  state.restart.rollout?.primary !== 'relieved' &&
+  state.restart.rollout?.primary !== 'switchover' &&
   nextServerToRestart(state) === state.primary;
 
 /** Whether this former primary has just been switched away from, so that it can be restarted. */
 export const hasBeenRelieved = ({ restart, lastChange }: ClusterState, server: string): boolean =>
-  restart?.rollout?.primary === 'relieved' &&
+  restart?.rollout?.primary === 'switchover' &&
   restart.servers.join() === server &&
   lastChange?.kind === 'switchover' &&
   lastChange.from === server;
 
-/**
- * Returns the reason for the switchover that precedes the primary's restart. `earlier-records.ts`
- * translates this text to and from its stored form.
- */
+/** Returns the reason for the switchover that precedes the primary's restart. */
 export const describeSwitchoverForRestart = ({ primary, restart }: ClusterState): string =>
   `${primary ?? ''} must restart: ${restart?.rollout?.because ?? ''}`;

@@ -31,7 +31,7 @@ export function buildImportStatus(view: ClusterView): { readonly import?: Import
   const { state, spec, servers } = view;
   const isDeclared = spec.bootstrap?.import !== undefined;
   if (state.import === undefined) {
-    const copying = servers.find(({ name }) => name === state.initialising);
+    const copying = servers.find(({ name }) => name === state.initializingServer);
     return isDeclared && copying !== undefined ? { import: buildCopyStatus(copying) } : {};
   }
   const { phase, lastCutover } = state.import;

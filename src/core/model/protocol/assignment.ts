@@ -328,7 +328,7 @@ export interface InstanceSettings {
   readonly leavesSegmentsOpen?: true;
   readonly retention: RetentionSpec;
   /** The delayed-standby settings; absent while the server is primary. */
-  readonly late?: DelayedStandbySpec;
+  readonly delayed?: DelayedStandbySpec;
   /** Only the superuser may connect, and only from inside the container. */
   readonly isIsolated?: true;
   /** Only pgswarm's own roles may connect, because an import's source may still accept writes. */

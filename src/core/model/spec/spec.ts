@@ -351,7 +351,7 @@ export interface ServerSpec {
    */
   readonly port: number;
   /** The settings for a delayed standby. Absent for a regular streaming standby. */
-  readonly late?: DelayedStandbySpec;
+  readonly delayed?: DelayedStandbySpec;
   /**
    * The upstream for cascading replication while this server is a standby. Defaults to the primary.
    */

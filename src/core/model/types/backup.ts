@@ -183,7 +183,7 @@ export interface BackupResult extends Pick<BackupRequest, 'isAutomatic'> {
   /** The time of the request, if the backup was repeated under a new ID. */
   readonly requestedAt?: string;
   /** Set if a user cancelled the backup. */
-  readonly isCalledOff?: true;
+  readonly isCancelled?: true;
   /** The schedule that triggered the backup, if any. */
   readonly schedule?: string;
   /** The method of a backup that failed. Absent before 0.3.0. */

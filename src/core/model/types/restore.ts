@@ -115,7 +115,7 @@ export interface RestoreResult {
   readonly at: string;
   readonly outcome: 'refused' | 'accepted' | 'undone';
   /** A message for the user. */
-  readonly words: string;
+  readonly message: string;
 }
 
 /**

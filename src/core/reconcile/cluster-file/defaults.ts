@@ -402,16 +402,16 @@ function nodeSelector({ hostname, id, labels }: NodeChoice): NodeSelector {
 }
 
 /**
- * Returns the `late` field, which holds a delayed standby's settings. The field is omitted for a
+ * Returns the `delayed` field, which holds a delayed standby's settings. The field is omitted for a
  * server that streams without an apply delay.
  */
 function delaySettings(
   server: PostgresCluster['spec']['servers'][number],
-): Pick<ServerSpec, 'late'> {
+): Pick<ServerSpec, 'delayed'> {
   const { replication, hotStandby, applyDelay } = { ...DEFAULTS.servers, ...server };
   const applyDelayMs = valueOf(parseDuration(applyDelay));
   if (replication === 'streaming' && applyDelayMs === 0) return {};
-  return { late: { replication, hotStandby, applyDelayMs } };
+  return { delayed: { replication, hotStandby, applyDelayMs } };
 }
 
 function valueOf(parsed: ParsedQuantity): number {

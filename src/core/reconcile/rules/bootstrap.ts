@@ -202,7 +202,7 @@ function findImportFailure({ name, report }: ServerView, { spec }: ClusterView):
 }
 
 function findRestoreRefusal(view: ClusterView): string | null {
-  const server = view.servers.find(({ name }) => name === view.state.initialising);
+  const server = view.servers.find(({ name }) => name === view.state.initializingServer);
   if (!isNew(view) || view.spec.bootstrap?.restore === undefined || server?.report?.busy !== null) {
     return null;
   }
@@ -241,7 +241,7 @@ export const bootstrapRules: readonly Rule[] = [
     id: 'initialised',
     about: 'Starts the first primary in term 1 once its data directory has been initialized.',
     when: (view) => {
-      const server = view.servers.find(({ name }) => name === view.state.initialising);
+      const server = view.servers.find(({ name }) => name === view.state.initializingServer);
       return server !== undefined && isNew(view) && getServerVolumeTag(server) !== null
         ? server
         : null;
@@ -323,7 +323,7 @@ export const bootstrapRules: readonly Rule[] = [
     id: 'import-failed',
     about: 'The first primary could not import the source, and keeps retrying.',
     when: (view) => {
-      const server = view.servers.find(({ name }) => name === view.state.initialising);
+      const server = view.servers.find(({ name }) => name === view.state.initializingServer);
       return server !== undefined && isNew(view) ? findImportFailure(server, view) : null;
     },
     because: (failure) => failure,
@@ -340,7 +340,8 @@ export const bootstrapRules: readonly Rule[] = [
     id: 'await-initialise',
     about: 'The first primary is being initialized.',
     when: (view) =>
-      view.servers.find(({ name }) => isNew(view) && name === view.state.initialising) ?? null,
+      view.servers.find(({ name }) => isNew(view) && name === view.state.initializingServer) ??
+      null,
     because: describeInitializing,
     condition: notReady('Initialising'),
   }),

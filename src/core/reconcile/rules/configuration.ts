@@ -125,7 +125,7 @@ export function planRollingRestart(view: ClusterView): RestartPlan | null {
 }
 
 const primaryRestartStrategy = (view: ClusterView): Rollout['primary'] =>
-  promotableStandbys(view).length > 0 ? 'relieved' : 'last';
+  promotableStandbys(view).length > 0 ? 'switchover' : 'last';
 
 /** The first server to restart, and the restart strategy for the primary. */
 interface RolloutStart {
@@ -251,7 +251,7 @@ function findOutdatedRollout(view: ClusterView): string | null {
   const isDue = nextServerToRestart(state) === primary.name && primary.report?.restartedFor !== id;
   if (!isDue || isContainerBeingReplaced(primary, view)) return null;
   // Stopping the primary's container would cause an unplanned switchover.
-  const isInPlace = rollout.primary !== 'relieved' && findInPlaceReason(view) === null;
+  const isInPlace = rollout.primary !== 'switchover' && findInPlaceReason(view) === null;
   return isInPlace && hasServiceDrifted(primary, view)
     ? `the container for ${primary.name} must be replaced`
     : null;

@@ -40,10 +40,11 @@ export const drillScheduleRules: readonly Rule[] = [
     about:
       'Requests a scheduled restore drill when it is due, provided that a server is available and no operation conflicts with it.',
     when: (view) => {
-      const { drillSchedule: followed, rehearsal } = view.state;
+      const { drillSchedule: followed, scratchRestore } = view.state;
       const dueAt = followed?.nextDueAt ?? null;
       if (followed === null || dueAt === null) return null;
-      if (rehearsal !== null || Date.parse(dueAt) > Date.parse(view.situation.now)) return null;
+      if (scratchRestore !== null || Date.parse(dueAt) > Date.parse(view.situation.now))
+        return null;
       if (findOperationBlocker(view, 'drill') !== null) return null;
       return chooseBackupServer(view, { server: serverOf(view) }) === null ? null : followed;
     },

@@ -111,7 +111,7 @@ function electCandidate(found: Election, view: ClusterView): FailoverCandidate |
   const { evaluation, change, phaseAgeMs } = found;
   // Check again that the old primary is fenced, because an operator that was unaware of this
   // failover may have granted it a new lease.
-  if (change.harmless === null || fencingEvidence(view, found) === null) return null;
+  if (change.stopEvidence === null || fencingEvidence(view, found) === null) return null;
   if (describeMissingPeers(found, view) !== '' || describeDamageWait(found, view) !== null) {
     return null;
   }
@@ -203,7 +203,7 @@ export const failoverRules: readonly Rule[] = [
     steps: ({ evaluation, ...loss }, view) => {
       const request = {
         ...loss,
-        harmless: fencingEvidence(view, null),
+        stopEvidence: fencingEvidence(view, null),
         knownLsn: evaluation.knownLsn,
         generation: view.generation,
         at: view.situation.now,
@@ -221,23 +221,27 @@ export const failoverRules: readonly Rule[] = [
       });
     },
   }),
-  rule<Election & { harmless: string }>({
+  rule<Election & { stopEvidence: string }>({
     id: 'failover-count-again',
     about:
       'Collects the WAL positions again once the old primary can no longer write, because the earlier positions were not final.',
     when: (view) => {
       const found = election(view);
-      if (found === null || found.change.harmless !== null || shouldKeepOldPrimary(found, view)) {
+      if (
+        found === null ||
+        found.change.stopEvidence !== null ||
+        shouldKeepOldPrimary(found, view)
+      ) {
         return null;
       }
-      const harmless = fencingEvidence(view, found);
-      return harmless === null ? null : { ...found, harmless };
+      const stopEvidence = fencingEvidence(view, found);
+      return stopEvidence === null ? null : { ...found, stopEvidence };
     },
-    because: ({ harmless }) => `${harmless}, so the standbys' WAL positions are now final`,
-    steps: ({ change, harmless }, view) =>
-      buildStateUpdateSteps(restartFailoverElection(view.state, change, harmless), {
+    because: ({ stopEvidence }) => `${stopEvidence}, so the standbys' WAL positions are now final`,
+    steps: ({ change, stopEvidence }, view) =>
+      buildStateUpdateSteps(restartFailoverElection(view.state, change, stopEvidence), {
         summary: 'collect the final WAL position of every server',
-        message: `${harmless}; collecting the final WAL position of every server`,
+        message: `${stopEvidence}; collecting the final WAL position of every server`,
       }),
   }),
   rule<Election & { candidate: FailoverCandidate }>({
@@ -251,7 +255,7 @@ export const failoverRules: readonly Rule[] = [
       return found === null || candidate === null ? null : { ...found, candidate };
     },
     because: ({ candidate, change }) =>
-      `${change.harmless ?? ''}, and ${candidate.server.name} has received WAL up to ${candidate.receivedLsn}`,
+      `${change.stopEvidence ?? ''}, and ${candidate.server.name} has received WAL up to ${candidate.receivedLsn}`,
     steps: ({ change, candidate, evaluation }, view) => {
       const { name } = candidate.server;
       const proof = proveLosslessPromotion(view, candidate);
@@ -276,7 +280,7 @@ export const failoverRules: readonly Rule[] = [
       });
       return buildStateUpdateSteps(next, {
         summary: `promote ${name}`,
-        message: `${change.harmless ?? ''}; promoting ${name}, which has received WAL up to ${candidate.receivedLsn}${formatMissingSlotsWarning(view, name)}`,
+        message: `${change.stopEvidence ?? ''}; promoting ${name}, which has received WAL up to ${candidate.receivedLsn}${formatMissingSlotsWarning(view, name)}`,
       });
     },
   }),
@@ -311,7 +315,7 @@ export const failoverRules: readonly Rule[] = [
       const { evaluation, change } = found;
       const isShort =
         evaluation.eligible.length > 0 || evaluation.rejected.some((each) => each.isTransient);
-      return change.harmless === null || isShort ? found : null;
+      return change.stopEvidence === null || isShort ? found : null;
     },
     because: (found, view) => {
       const { change, evaluation } = found;
@@ -319,7 +323,7 @@ export const failoverRules: readonly Rule[] = [
       const ageMs = Date.parse(view.situation.now) - Date.parse(change.startedAt);
       const isOverdue = Math.max(ageMs, found.phaseAgeMs) > 2 * view.spec.failover.ttlMs;
       const advice = isOverdue ? describeForcedPromotion(view) : '';
-      if (change.harmless === null) {
+      if (change.stopEvidence === null) {
         return `${change.from} may still be accepting writes: ${view.state.contract === null ? 'it needs no lease' : 'its lease has not expired'}, and its shutdown has not been confirmed${advice}`;
       }
       const damage = describeDamageWait(found, view);

@@ -157,8 +157,8 @@ function measured(view: ClusterView, server: ServerView, divergence: WalDivergen
 }
 
 function describeLossKind(state: ClusterState, divergence: WalDivergence): string {
-  const { isGivenUp, isUnacknowledged } = classifyDivergence(state, divergence);
-  if (isGivenUp === true) return 'data discarded by a restore';
+  const { isDiscarded, isUnacknowledged } = classifyDivergence(state, divergence);
+  if (isDiscarded === true) return 'data discarded by a restore';
   if (divergence.isManual === true) return 'data from a manual promotion lost';
   return isUnacknowledged === true ? 'unacknowledged commits discarded' : 'data lost';
 }

@@ -203,7 +203,7 @@ export const maintenanceRules: readonly Rule[] = [
 
 function summaryOf([next]: readonly string[], { state }: ClusterView): string {
   if (next === undefined) return 'complete the restart';
-  return next === state.primary && state.restart?.rollout?.primary === 'relieved'
+  return next === state.primary && state.restart?.rollout?.primary === 'switchover'
     ? `prepare to restart the primary ${next}`
     : `continue the restart with ${next}`;
 }

@@ -37,7 +37,7 @@ function toMember(server: ServerView, view: ClusterView): Member {
   return {
     name,
     port: (isRemoved ? getPublishedPort(server) : null) ?? spec.port,
-    ...(spec.late === undefined ? {} : { late: spec.late }),
+    ...(spec.delayed === undefined ? {} : { delayed: spec.delayed }),
     ...(priority === undefined ? {} : { priority }),
     ...(isRemoved && hasOnlyCopies(server, view) ? { hasOnlyCopies: true } : {}),
   };
@@ -108,7 +108,7 @@ function describePendingPort(server: ServerView, view: ClusterView): string | nu
 
 function describePendingDelay({ name, spec }: ServerView, view: ClusterView): string | null {
   const declared = view.situation.record.spec.servers.find((each) => each.name === name);
-  return declared?.late === undefined || spec.late !== undefined
+  return declared?.delayed === undefined || spec.delayed !== undefined
     ? null
     : `${name} will become a delayed standby once another synchronous standby has taken its place`;
 }

@@ -74,8 +74,12 @@ export function findConfirmedShutdownReport(
   change: RoleChange,
 ): StoppedReport | null {
   const report = from?.report;
-  if (report?.currentAssignment?.task !== 'stop' || report.currentAssignment.rollCall !== change.id)
-    {return null;}
+  if (
+    report?.currentAssignment?.task !== 'stop' ||
+    report.currentAssignment.rollCall !== change.id
+  ) {
+    return null;
+  }
   if (change.phase === 'electing' && 'hasExited' in report.postgres) {
     return { state: 'stopped', control: null, standbySignal: false };
   }
@@ -136,7 +140,7 @@ function overrideFor(
  * back to the declared primary afterwards. Returns false if an override is already active.
  */
 const isForRollout = (view: ClusterView, { cause }: RoleChange): boolean =>
-  cause === 'turn' &&
+  cause === 'restart' &&
   activePrimaryOverride(view) === null &&
   (isSwitchoverRequiredForRestart(view.state) || isSwitchoverDeclared(view));
 

@@ -167,7 +167,7 @@ function portHandoverRequest(view: ClusterView): Request | null {
   );
   if (target === undefined) return null;
   const reason = `${view.spec.primary} needs the port of ${view.state.primary ?? ''}`;
-  return { target, reason, cause: 'turn', obstacle: findOtherOperation(view, 'switchover') };
+  return { target, reason, cause: 'restart', obstacle: findOtherOperation(view, 'switchover') };
 }
 
 /** A paused cluster still shows the switchover that would follow its resumption. */
@@ -266,7 +266,7 @@ function findHandoverReason(view: ClusterView): HandoverReason | null {
   if (!isSwitchoverRequiredForRestart(state)) return null;
   return {
     reason: describeSwitchoverForRestart(state),
-    cause: 'turn',
+    cause: 'restart',
     ...(state.restart?.rollout?.isRequested === true ? {} : { isRoutine: true }),
     isUrgent: false,
     isDiskFull,
@@ -308,10 +308,10 @@ const obstacleOf = (view: ClusterView, target: ServerView): SwitchoverBlocker | 
   findDowntimeObstacle(view, target) ?? findTargetObstacle(view, target);
 
 function findTargetObstacle(view: ClusterView, target: ServerView): SwitchoverBlocker | null {
-  const { refusal } = view.state;
-  const isRetried = refusal?.generation === view.generation && refusal.hasCausedDowntime !== true;
-  if (isRetried && refusal.to === target.name) {
-    const wait = findRetryWait(refusal, view.situation.now);
+  const { abortedSwitchover: aborted } = view.state;
+  const isRetried = aborted?.generation === view.generation && aborted.hasCausedDowntime !== true;
+  if (isRetried && aborted.to === target.name) {
+    const wait = findRetryWait(aborted, view.situation.now);
     if (wait !== null) return wait;
   }
   // The old container reports normally for a moment, and would stop in the middle of the switchover.

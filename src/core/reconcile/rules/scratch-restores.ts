@@ -42,7 +42,7 @@ export const scratchRestoreRules: readonly Rule[] = [
     actsWhilePaused: true,
     about: 'Records the result when a restore drill finishes, or when a preview fails or expires.',
     when: (view) => {
-      const begun = view.state.rehearsal?.begun ?? null;
+      const begun = view.state.scratchRestore?.begun ?? null;
       if (begun === null) return findUnstartableRestore(view);
       const outcome = outcomeOf(view, begun);
       if (outcome === null) return null;
@@ -50,18 +50,19 @@ export const scratchRestoreRules: readonly Rule[] = [
       const from = isRemote === true ? { isRemote } : {};
       return { id, server: begun.server, ...from, at: view.situation.now, ...outcome };
     },
-    because: (result, { state }) => describeResult(result, state.rehearsal),
+    because: (result, { state }) => describeResult(result, state.scratchRestore),
     steps: (result, view) =>
       buildStateUpdateSteps(recordScratchRestoreResult(view.state, result), {
-        summary: `record the result of ${describeTask(view.state.rehearsal)}`,
-        message: describeResult(result, view.state.rehearsal),
+        summary: `record the result of ${describeTask(view.state.scratchRestore)}`,
+        message: describeResult(result, view.state.scratchRestore),
       }),
   }),
   rule<ScratchRestoreTask>({
     id: 'rehearsal-again',
     about:
       'Retries a restore drill or preview that was interrupted by a role change, by the failure of its server or by higher-priority work.',
-    when: (view) => (findScratchRestoreInterruption(view) === null ? null : view.state.rehearsal),
+    when: (view) =>
+      findScratchRestoreInterruption(view) === null ? null : view.state.scratchRestore,
     because: (task, view) => describeAbort(task, view),
     steps: (task, view) =>
       buildStateUpdateSteps(recordScratchRestoreRequest(view.state, task.request), {
@@ -73,10 +74,10 @@ export const scratchRestoreRules: readonly Rule[] = [
     id: 'rehearsal-begin',
     about: 'Starts a requested restore drill or preview, preferably on a standby.',
     when: (view) => {
-      const { rehearsal } = view.state;
-      if (rehearsal === null || rehearsal.begun !== null) return null;
+      const { scratchRestore } = view.state;
+      if (scratchRestore === null || scratchRestore.begun !== null) return null;
       if (findOperationBlocker(view, 'drill') !== null) return null;
-      const { request } = rehearsal;
+      const { request } = scratchRestore;
       const { isRemote = false } = request;
       const server = chooseBackupServer(
         view,
@@ -85,7 +86,7 @@ export const scratchRestoreRules: readonly Rule[] = [
         request.kind === 'drill' && !isRemote ? orderForDrill(view) : view.servers,
       );
       if (server === null || (isRemote && !supportsOffSiteDrills(server))) return null;
-      return { server, order: orderFor(view, rehearsal) };
+      return { server, order: orderFor(view, scratchRestore) };
     },
     because: ({ server, order }) =>
       `${server.name} is available to run ${describeScratchRestore(order)}`,
@@ -99,7 +100,7 @@ export const scratchRestoreRules: readonly Rule[] = [
         }),
         {
           summary: `start ${describeScratchRestore(order)} on ${server}`,
-          message: `${server} started ${describeScratchRestore(order)}, requested by ${view.state.rehearsal?.request.by ?? ''}`,
+          message: `${server} started ${describeScratchRestore(order)}, requested by ${view.state.scratchRestore?.request.by ?? ''}`,
         },
       ),
   }),
@@ -107,7 +108,7 @@ export const scratchRestoreRules: readonly Rule[] = [
     id: 'rehearsal-waits',
     about:
       'A restore drill or preview is running or waiting for a server, or a preview is open for inspection.',
-    when: ({ state }) => state.rehearsal,
+    when: ({ state }) => state.scratchRestore,
     because: ({ begun, request }, view) =>
       begun === null
         ? `${describeScratchRestore(request)} is waiting ${describeTaskWait(view, 'drill', request)}`
@@ -173,8 +174,8 @@ function isBefore({ wal, stoppedAt }: BackupSummary, point: RestorePoint): boole
 const NOTHING_RESTORED = { backup: null, restoredTo: null, durations: ZERO_RESTORE_DURATIONS };
 
 function findUnstartableRestore(view: ClusterView): ScratchRestoreResult | null {
-  const { rehearsal } = view.state;
-  const found = rehearsal && findUnavailableServer(view, 'drill', rehearsal.request);
+  const { scratchRestore } = view.state;
+  const found = scratchRestore && findUnavailableServer(view, 'drill', scratchRestore.request);
   if (found === null) return null;
   const problem = { reason: 'ServerGone', message: found.problem } as const;
   return {
@@ -229,7 +230,7 @@ function workOf(
 }
 
 function describeProgress(view: ClusterView): string {
-  const begun = view.state.rehearsal?.begun ?? null;
+  const begun = view.state.scratchRestore?.begun ?? null;
   if (begun === null) return 'not started yet';
   const report = view.servers.find(({ name }) => name === begun.server)?.report ?? null;
   return workOf(view, begun)?.words ?? describeMissingProgress(report);

@@ -34,7 +34,7 @@ function isNewServer(
   { state, swarm }: ClusterView,
 ): boolean {
   if (state.systemIdentifier === null) {
-    return state.initialising !== name || volume?.kind === 'empty';
+    return state.initializingServer !== name || volume?.kind === 'empty';
   }
   const isInUse = [
     state.primary,

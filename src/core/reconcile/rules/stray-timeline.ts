@@ -50,7 +50,7 @@ export const strayTimelineRules: readonly Rule[] = [
         recordRestartRequest(state, {
           id: situation.now,
           servers: [state.primary ?? ''],
-          rollout: { because, primary: 'relieved', isRequested: true },
+          rollout: { because, primary: 'switchover', isRequested: true },
         }),
         {
           summary: 'start a new timeline',

@@ -244,10 +244,11 @@ function measureAbortedSwitchoverDowntime({
   primary,
   situation,
 }: ClusterView): number | null {
-  const { stoppedAt, writeGapMs } = state.refusal ?? {};
+  const { stoppedAt, writeGapMs } = state.abortedSwitchover ?? {};
   if (stoppedAt === undefined || writeGapMs !== undefined || state.change !== null) return null;
-  if (primary?.asPrimary == null || primary.report?.currentAssignment?.task !== 'primary')
-    {return null;}
+  if (primary?.asPrimary == null || primary.report?.currentAssignment?.task !== 'primary') {
+    return null;
+  }
   if (!canAcknowledgeCommits(state, situation.observation.reports)) return null;
   return Math.max(Date.parse(situation.now) - Date.parse(stoppedAt), 0);
 }

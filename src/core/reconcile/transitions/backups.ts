@@ -41,7 +41,7 @@ export function recordBackupResult(state: ClusterState, result: BackupResult): C
   if (state.backup === null) return { ...state, lastBackup: result };
   const { request } = state.backup;
   const { schedule, method, isAutomatic, retries = 0 } = request;
-  const isRetried = retries > 0 && result.problem !== null && result.isCalledOff !== true;
+  const isRetried = retries > 0 && result.problem !== null && result.isCancelled !== true;
   return setScheduleFailures(
     {
       ...state,
@@ -108,7 +108,7 @@ export function recordScratchRestoreRequest(
   state: ClusterState,
   request: ScratchRestoreRequest,
 ): ClusterState {
-  return { ...state, rehearsal: { request, begun: null } };
+  return { ...state, scratchRestore: { request, begun: null } };
 }
 
 /** Replaces the restore drill schedule. Null disables scheduled drills. */
@@ -121,22 +121,24 @@ export function recordScratchRestoreStart(
   state: ClusterState,
   begun: NonNullable<ScratchRestoreTask['begun']>,
 ): ClusterState {
-  return state.rehearsal === null ? state : { ...state, rehearsal: { ...state.rehearsal, begun } };
+  return state.scratchRestore === null
+    ? state
+    : { ...state, scratchRestore: { ...state.scratchRestore, begun } };
 }
 
 export function recordScratchRestoreResult(
   state: ClusterState,
   result: ScratchRestoreResult,
 ): ClusterState {
-  const isDrill = state.rehearsal?.request.kind === 'drill';
+  const isDrill = state.scratchRestore?.request.kind === 'drill';
   const last = isDrill ? { lastDrill: result } : { lastPreview: result };
   const offSiteFinding = updateDrillFinding(state.offSiteFinding, result);
   const next = withUpgradeRehearsal(state, result);
-  return { ...next, rehearsal: null, ...last, ...(offSiteFinding && { offSiteFinding }) };
+  return { ...next, scratchRestore: null, ...last, ...(offSiteFinding && { offSiteFinding }) };
 }
 
 function withUpgradeRehearsal(state: ClusterState, result: ScratchRestoreResult): ClusterState {
-  const { majorUpgrade: task, rehearsal: drill } = state;
+  const { majorUpgrade: task, scratchRestore: drill } = state;
   if (task === undefined || drill?.request.upgrade === undefined) return state;
   const problem = result.problem?.message ?? 'the server does not support major upgrades';
   return { ...state, majorUpgrade: { ...task, rehearsal: result.upgrade ?? { problem } } };

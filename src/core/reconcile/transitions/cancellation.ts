@@ -29,7 +29,7 @@ const REMOVERS: Partial<Record<OperationKind, Remover>> = {
       ? state
       : clearRecloneRequest(state, server),
   backup: (state) => ({ ...state, backup: null }),
-  drill: (state) => ({ ...state, rehearsal: null }),
+  drill: (state) => ({ ...state, scratchRestore: null }),
   load: (state) => ({ ...state, load: null }),
   fileLoad: (state, { id = '' }) => removeFileLoad(state, id),
   restore: (state) => ({ ...state, restore: null }),

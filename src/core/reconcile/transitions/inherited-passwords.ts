@@ -66,7 +66,7 @@ export function isPasswordUnverified(view: ClusterView, role: string): boolean {
   const { spec, state, primary } = view;
   if (state.systemIdentifier === null) {
     const isImport = spec.bootstrap?.import !== undefined;
-    return state.initialising === null || isImport || restoresOwnData(spec, state);
+    return state.initializingServer === null || isImport || restoresOwnData(spec, state);
   }
   if (state.inheritedPasswords === 'pending') return true;
   const isInherited = state.inheritedPasswords !== undefined;

@@ -116,7 +116,7 @@ export function recordMeasuredDataLoss(
   const { term } = measured;
   const isPending = (loss: DataLoss): boolean =>
     loss.term === term &&
-    (loss.server === server || loss.isGivenUp === true) &&
+    (loss.server === server || loss.isDiscarded === true) &&
     loss.measured === null;
   const known: DataLoss = state.losses.find(isPending) ?? {
     term,
@@ -145,15 +145,15 @@ export function recordMeasuredDataLoss(
 export function classifyDivergence(
   { synchronousTerms = [], restoredTerms = [], losses }: ClusterState,
   { term, isManual }: WalDivergence,
-): Pick<DataLoss, 'isGivenUp' | 'isUnacknowledged'> {
+): Pick<DataLoss, 'isDiscarded' | 'isUnacknowledged'> {
   if (isManual === true) return {};
-  if (restoredTerms.includes(term)) return { isGivenUp: true };
+  if (restoredTerms.includes(term)) return { isDiscarded: true };
   const later = losses.filter((loss) => loss.term >= term && !isFromManualPromotion(loss));
   if (!synchronousTerms.includes(term) || later.some(isDataLoss)) return {};
   const wasRestored =
     restoredTerms.some((restored) => restored > term) ||
-    later.some(({ isGivenUp }) => isGivenUp === true);
-  return wasRestored ? { isGivenUp: true } : { isUnacknowledged: true };
+    later.some(({ isDiscarded }) => isDiscarded === true);
+  return wasRestored ? { isDiscarded: true } : { isUnacknowledged: true };
 }
 
 export function describeLostTransactions({ transactions, isIncomplete }: WalDivergence): string {

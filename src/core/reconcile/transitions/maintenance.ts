@@ -19,7 +19,7 @@ export function setPromotionRequest(
 /** A user's request for a switchover ends the wait that follows an aborted one. */
 export const permitSwitchover = (state: ClusterState): ClusterState => ({
   ...state,
-  refusal: null,
+  abortedSwitchover: null,
 });
 
 /** Pauses reconciliation for the cluster, or resumes it if `paused` is null. */

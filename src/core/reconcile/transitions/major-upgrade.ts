@@ -55,7 +55,7 @@ export function repeatUpgradeRehearsal(state: ClusterState, generation: number):
 
 export const withdrawMajorUpgrade = (state: ClusterState): ClusterState => ({
   ...omit(state, 'majorUpgrade'),
-  rehearsal: state.rehearsal?.request.upgrade === undefined ? state.rehearsal : null,
+  scratchRestore: state.scratchRestore?.request.upgrade === undefined ? state.scratchRestore : null,
 });
 
 const BACKUP_RETRIES = 2;

@@ -51,7 +51,7 @@ export function rejectRestoreRequest(
   at: string,
 ): ClusterState {
   const { restore } = state;
-  const lastRestore: RestoreResult = { id: order.id, at, outcome: 'refused', words };
+  const lastRestore: RestoreResult = { id: order.id, at, outcome: 'refused', message: words };
   const isUntouched = restore?.current === null;
   return {
     ...state,
@@ -106,7 +106,7 @@ export function promoteRestoredServer(
     at,
     estimatedBytes: null,
     measured: null,
-    isGivenUp: true,
+    isDiscarded: true,
   };
   return {
     ...recordNewPrimary(state, change, {
@@ -134,6 +134,6 @@ export function endRestore(
     ...(outcome === 'accepted' ? withdrawRecomputation(state) : state),
     ...(outcome === 'accepted' && timeline !== null ? { restoredTimeline: timeline } : {}),
     restore: null,
-    lastRestore: { id, at, outcome, words },
+    lastRestore: { id, at, outcome, message: words },
   };
 }

@@ -20,11 +20,11 @@ type Details = Omit<RoleChange, 'phase'>;
 /** Describes a role change with a new ID. The caller must increment `changes` when recording it. */
 export const createRoleChange = (
   { term, changes }: ClusterState,
-  begun: Omit<Details, 'id' | 'shutdownLsn' | 'harmless' | 'knownLsn'> & Partial<Details>,
+  begun: Omit<Details, 'id' | 'shutdownLsn' | 'stopEvidence' | 'knownLsn'> & Partial<Details>,
 ): Details => ({
   id: `${term}.${changes + 1}`,
   shutdownLsn: null,
-  harmless: null,
+  stopEvidence: null,
   knownLsn: null,
   ...begun,
 });
@@ -82,7 +82,7 @@ export function beginFailover(
   request: {
     readonly generation: number;
     readonly at: string;
-  } & Pick<RoleChange, 'reason' | 'cause' | 'harmless' | 'knownLsn'>,
+  } & Pick<RoleChange, 'reason' | 'cause' | 'stopEvidence' | 'knownLsn'>,
 ): ClusterState {
   if (state.primary === null) {
     throw new Error('could not start a failover: the cluster has no recorded primary');
@@ -112,13 +112,13 @@ export function beginFailover(
 export function restartFailoverElection(
   state: ClusterState,
   change: RoleChange,
-  harmless: string,
+  stopEvidence: string,
 ): ClusterState {
   const id = `${state.term}.${state.changes + 1}`;
   return {
     ...state,
     changes: state.changes + 1,
-    change: advanceRoleChange(state.change, 'repeatRollCall', { ...change, id, harmless }),
+    change: advanceRoleChange(state.change, 'repeatRollCall', { ...change, id, stopEvidence }),
   };
 }
 
@@ -134,8 +134,8 @@ export function abortFailover(
   const { request } = state;
   const next = { ...state, change: advanceRoleChange(state.change, 'abort') };
   if (request === null) return next;
-  const refusal = { generation: change.generation, to: request.to, attempts: 1, ...why };
-  return { ...next, request: null, refusal };
+  const abortedSwitchover = { generation: change.generation, to: request.to, attempts: 1, ...why };
+  return { ...next, request: null, abortedSwitchover };
 }
 
 /**
@@ -228,7 +228,7 @@ export function finishRoleChange(
   return {
     ...recordTimeline(kind === 'failover' ? markImportAfterFailover(state) : state, timeline),
     change: advanceRoleChange(state.change, 'finish'),
-    refusal: null,
+    abortedSwitchover: null,
     request: state.request?.to === to ? null : state.request,
     lastChange: {
       kind,
@@ -267,13 +267,16 @@ export function abortSwitchover(
   change: RoleChange,
   why: Pick<AbortedSwitchover, 'because' | 'at' | 'isDueToFailure'>,
 ): ClusterState {
-  const before = state.refusal?.generation === change.generation ? state.refusal.attempts : 0;
+  const before =
+    state.abortedSwitchover?.generation === change.generation
+      ? state.abortedSwitchover.attempts
+      : 0;
   const isRequestOver = state.request?.to === change.to;
   return {
     ...state,
     change: advanceRoleChange(state.change, 'abort'),
     request: isRequestOver ? null : state.request,
-    refusal: {
+    abortedSwitchover: {
       generation: change.generation,
       to: change.to ?? change.from,
       attempts: before + 1,
@@ -289,4 +292,6 @@ export const recordAbortedSwitchoverDowntime = (
   state: ClusterState,
   writeGapMs: number,
 ): ClusterState =>
-  state.refusal === null ? state : { ...state, refusal: { ...state.refusal, writeGapMs } };
+  state.abortedSwitchover === null
+    ? state
+    : { ...state, abortedSwitchover: { ...state.abortedSwitchover, writeGapMs } };

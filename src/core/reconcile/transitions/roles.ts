@@ -44,7 +44,7 @@ export function recordLeaderTakeover(state: ClusterState, leaderEpoch: number): 
 }
 
 export function beginInitialization(state: ClusterState, server: string): ClusterState {
-  return { ...state, initialising: server };
+  return { ...state, initializingServer: server };
 }
 
 /** Records a cluster's first primary, either newly initialised or adopted from existing volumes. */
@@ -71,7 +71,7 @@ export function recordInitialPrimary(
     term: state.term + 1,
     primary,
     systemIdentifier: tag.systemIdentifier,
-    initialising: null,
+    initializingServer: null,
     timeline,
     contract,
     volumes: Object.fromEntries(tags.map(({ server, volumeId }) => [server, { volumeId }])),

@@ -35,7 +35,7 @@ export function cancelPendingWork(state: ClusterState): ClusterState {
     changes: state.changes + SKIPPED_CHANGE_IDS,
     change: advanceRoleChange(state.change, 'cancel'),
     request: null,
-    refusal: null,
+    abortedSwitchover: null,
   };
 }
 

@@ -361,7 +361,7 @@ function estimateArchiveSpace({ archive, backup, servers }: Spec): DiskSpaceEsti
     wanted.length === 0
       ? 'retained indefinitely (spec.backup.retention sets no limit)'
       : `retaining ${wanted.join(' and ')}`;
-  const isClosedEarly = servers.some(({ late }) => late?.replication === 'archive');
+  const isClosedEarly = servers.some(({ delayed }) => delayed?.replication === 'archive');
   const idle =
     archive.timeoutMs === 0 || !isClosedEarly
       ? ''

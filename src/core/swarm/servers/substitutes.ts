@@ -10,7 +10,7 @@ export function listSubstitutes(server: ServerView, view: PortView): readonly Se
   const isStaying = (other: ServerView): boolean =>
     other.isRemoved &&
     other.name !== view.state.primary &&
-    other.spec.late === undefined &&
+    other.spec.delayed === undefined &&
     other.report !== null &&
     findPortSuccessor(other, view) === undefined;
   const others =
@@ -42,7 +42,7 @@ export function listRemainingStandbys({ servers, state }: PortView): readonly Se
     (each) =>
       each !== primary &&
       !each.isRemoved &&
-      each.spec.late === undefined &&
+      each.spec.delayed === undefined &&
       !(primary?.isRemoved === true && each.nodeId === primary.nodeId),
   );
 }

@@ -34,7 +34,7 @@ export function listRequiredFiles(view: ClusterView): readonly string[] {
     .flatMap((entry) => /^\s*"?(?:\$libdir\/)?([\w.-]+?)(?:\.so)?"?\s*$/.exec(entry)?.[1] ?? []);
   // A standby that is down or delayed may still report an extension that has been dropped.
   const used = servers
-    .filter(({ report, spec: { late } }) => report !== null && late === undefined)
+    .filter(({ report, spec: { delayed } }) => report !== null && delayed === undefined)
     .flatMap(({ report }) => report?.contents?.libraries ?? [])
     .flatMap((name) => toPatterns(name, spec));
   const libraries = [...new Set([...preloaded, ...used])]

@@ -148,7 +148,7 @@ describe('a standby with an upstream', () => {
           server.name === 'pg2'
             ? {
                 ...server,
-                late: { replication: 'streaming', hotStandby: true, applyDelayMs: 60_000 },
+                delayed: { replication: 'streaming', hotStandby: true, applyDelayMs: 60_000 },
               }
             : server,
         ),

@@ -2,7 +2,7 @@
 import { expect } from 'chai';
 import { formatDataLossHistory, summarizeDataLoss } from '../../../../src/cli/text/data-loss-text';
 import { isDataLoss } from '../../../../src/core/availability/failover/data-loss';
-import { upgradeStoredRecord } from '../../../../src/core/reconcile/earlier-records';
+import { decodeStateRecord } from '../../../../src/adapters/stored/state-record';
 import {
   proveLosslessPromotion,
   type LosslessFailoverProof,
@@ -47,7 +47,7 @@ const divergence: WalDivergence = {
 };
 
 const electing = (state: ClusterState, knownLsn: string | null = LSN): ClusterState =>
-  beginFailover(state, { generation: 1, at, reason: 'lost', harmless: 'exited', knownLsn });
+  beginFailover(state, { generation: 1, at, reason: 'lost', stopEvidence: 'exited', knownLsn });
 
 function promoting(
   state: ClusterState,
@@ -84,7 +84,7 @@ describe('the list of losses', () => {
       ...loss!,
       server,
       term: 9,
-      isGivenUp: true as const,
+      isDiscarded: true as const,
     }));
     const status = { cluster: 'orders', losses: [loss!], givenUp: restored };
     const shown = formatDataLossHistory(status, new Date(at));
@@ -229,7 +229,7 @@ describe('the data loss of a failover', () => {
       at,
     };
     const read = (losses: ClusterState['losses']): ClusterState =>
-      upgradeStoredRecord('orders.state', { ...state, lastChange, losses }) as ClusterState;
+      decodeStateRecord({ ...state, lastChange, losses });
     expect(summary(read([]))).to.equal('data loss unknown');
     expect(read([]).losses).to.deep.equal(state.losses);
     expect(summary(read([{ ...state.losses[0]!, measured: divergence }]))).to.equal('224 B lost');

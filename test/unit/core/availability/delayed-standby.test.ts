@@ -45,7 +45,7 @@ const trioOf = (late: DelayedStandbySpec | null): Partial<Spec> => ({
     name,
     node: { hostname: `n${index + 1}` },
     port: 5432,
-    ...(late !== null && name === 'pg3' ? { late } : {}),
+    ...(late !== null && name === 'pg3' ? { delayed: late } : {}),
   })),
 });
 const trio = (late: DelayedStandbySpec | null): ClusterSnapshot => running(trioOf(late));
@@ -202,8 +202,8 @@ describe('a delayed standby', () => {
       const seen = view(situation);
       return buildAssignment(seen, serverOf(seen, 'pg3')).settings;
     };
-    expect(settingsOf(trio(BOTH))).to.deep.include({ late: BOTH });
-    expect(settingsOf(withState(trio(BOTH), { primary: 'pg3' }))).to.not.have.property('late');
+    expect(settingsOf(trio(BOTH))).to.deep.include({ delayed: BOTH });
+    expect(settingsOf(withState(trio(BOTH), { primary: 'pg3' }))).to.not.have.property('delayed');
   });
 
   it('shows its delay in the status', () => {

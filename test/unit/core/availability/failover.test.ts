@@ -128,8 +128,11 @@ const unanswering = withReport(trio, 'pg1', {
   postgres: stoppedReport('in production'),
   problem: { reason: 'NotAnswering', message: 'timeout expired' },
 });
-const withHarmless = (situation: ClusterSnapshot, harmless: string | null): ClusterSnapshot =>
-  withState(situation, { change: { ...situation.state!.change!, harmless } });
+const withStopEvidence = (
+  situation: ClusterSnapshot,
+  stopEvidence: string | null,
+): ClusterSnapshot =>
+  withState(situation, { change: { ...situation.state!.change!, stopEvidence } });
 const THREE = ['pg1', 'pg2', 'pg3'];
 const withRoom = (
   situation: ClusterSnapshot,
@@ -466,19 +469,19 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'the old primary can still write',
-    situation: granted(withHarmless(answered, null), LEASED),
+    situation: granted(withStopEvidence(answered, null), LEASED),
     rule: 'failover-await',
     because: /may still be accepting writes/,
   },
   {
     name: 'the lease expired after the roll call began',
-    situation: withHarmless(answered, null),
+    situation: withStopEvidence(answered, null),
     rule: 'failover-count-again',
     because: /the lease held by pg1 has expired/,
   },
   {
     name: 'the old primary confirmed its shutdown before the lease expired',
-    situation: granted(returned(withHarmless(answered, null), '0/3000000'), LEASED),
+    situation: granted(returned(withStopEvidence(answered, null), '0/3000000'), LEASED),
     rule: 'failover-count-again',
     because: /pg1 has stopped/,
   },
@@ -750,7 +753,7 @@ const CASES: readonly Case[] = [
     situation: withState(
       withSpec(withRoom(withRoom(trio, 'pg1', 1024), 'pg3', 1024 ** 3), { primary: 'pg2' }),
       {
-        refusal: {
+        abortedSwitchover: {
           generation: trio.record.generation + 1,
           to: 'pg2',
           attempts: 1,
@@ -996,7 +999,7 @@ describe('failover', () => {
         expect(decide(back).rule).to.equal('failover-undo');
         const after = afterRecord(back);
         expect(after.state).to.deep.include({ change: null, request: null });
-        expect(after.state!.refusal).to.deep.include({ to: 'pg2' });
+        expect(after.state!.abortedSwitchover).to.deep.include({ to: 'pg2' });
         expect(decide(after).rule).to.equal('primary-silent');
       });
     }
@@ -1025,7 +1028,7 @@ describe('failover', () => {
       const asked = (terms: Partial<PromotionRequest>, endLsn: string): ClusterSnapshot => {
         const begun = afterRecord(withState(kept, { request: request(terms) }));
         expect(begun.state!.change?.phase).to.equal('electing');
-        return withHarmless(returned(bothAnswer(begun), endLsn), 'pg1 has stopped');
+        return withStopEvidence(returned(bothAnswer(begun), endLsn), 'pg1 has stopped');
       };
 
       it('succeeds for a standby that has all WAL', () => {

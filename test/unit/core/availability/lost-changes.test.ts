@@ -85,7 +85,13 @@ describe('changes that a subscriber has lost', () => {
     const request = {
       ...{ to: 'pg2', at: AT, by: 'ann', acceptsLoss: true, primaryIsDead: false },
     };
-    const failover = { generation: 1, at: AT, reason: 'lost', harmless: 'gone', knownLsn: null };
+    const failover = {
+      generation: 1,
+      at: AT,
+      reason: 'lost',
+      stopEvidence: 'gone',
+      knownLsn: null,
+    };
     const isUnguarded = (before: Partial<ClusterState>): boolean => {
       const begun = beginFailover({ ...state, ...before }, failover);
       const next = { primary: 'pg2', contract: null, sync: state.sync, override: null };

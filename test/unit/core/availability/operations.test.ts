@@ -186,8 +186,22 @@ describe('the table of conflicts', () => {
       'import',
     ];
     for (const situation of kinds.flatMap((kind) => RUNNING[kind])) {
-      const { restart, reclones = {}, backup, rehearsal, load, fileLoads = [] } = situation.state!;
-      const busy = withState(failed, { restart, reclones, backup, rehearsal, load, fileLoads });
+      const {
+        restart,
+        reclones = {},
+        backup,
+        scratchRestore: rehearsal,
+        load,
+        fileLoads = [],
+      } = situation.state!;
+      const busy = withState(failed, {
+        restart,
+        reclones,
+        backup,
+        scratchRestore: rehearsal,
+        load,
+        fileLoads,
+      });
       expect(decide(busy).rule).to.equal('failover-begin');
     }
   });

@@ -13,7 +13,7 @@ import { isPairOnOnlyManagers } from '../../../../src/core/availability/failover
 import { type ClusterSnapshot } from '../../../../src/core/model/situation';
 import { buildClusterView } from '../../../../src/core/reconcile/build-view';
 import { computeReliabilityEstimates } from '../../../../src/core/reporting/what-if/expectations';
-import { decodeStoredLeaseContract } from '../../../../src/core/reconcile/stored-contract';
+import { decodeStateRecord } from '../../../../src/adapters/stored/state-record';
 import {
   findCriticalNodes,
   plannedLayout,
@@ -55,9 +55,9 @@ describe('isPairOnOnlyManagers', () => {
   });
 
   it('ignores delayed standbys, and follows the data of a server that is to move', () => {
-    const late = { replication: 'archive', applyDelayMs: 0, hotStandby: true } as const;
+    const delayed = { replication: 'archive', applyDelayMs: 0, hotStandby: true } as const;
     const [pg1, pg2, pg3] = [servers[0]!, servers[1]!, servers[2]!];
-    expect(matching({ ...pairSpec, servers: [pg1, pg2, { ...pg3, late }] })).to.deep.equal([
+    expect(matching({ ...pairSpec, servers: [pg1, pg2, { ...pg3, delayed }] })).to.deep.equal([
       'n1 n2',
     ]);
     expect(matching({ ...pairSpec, servers: [pg1, { ...pg2, node: pg3.node }] })).to.deep.equal([
@@ -108,7 +108,7 @@ describe('a pair on the only two managers', () => {
         leaderEpoch: state.leaderEpoch,
         selfRenewal,
       };
-      expect(decodeStoredLeaseContract({ ...state, contractSelfRenewing })).to.deep.equal(state);
+      expect(decodeStateRecord({ ...state, contractSelfRenewing })).to.deep.equal(state);
     }
   });
 

@@ -101,7 +101,7 @@ describe('a primary with data that is not replicated', () => {
 
   it('gives way to a declared primary, and to a requested switchover', () => {
     expect(countPromotions(withSpec(unlogged, { primary: 'pg2' }))).to.equal(1);
-    const rollout = { because: 'ada', primary: 'relieved', isRequested: true } as const;
+    const rollout = { because: 'ada', primary: 'switchover', isRequested: true } as const;
     const restart = { id: 'r', servers: ['pg1'], rollout };
     expect(countPromotions(withState(unlogged, { restart }))).to.equal(2);
   });

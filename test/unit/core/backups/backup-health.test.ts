@@ -30,7 +30,7 @@ const rows: readonly {
   },
   {
     name: 'the last backup was cancelled',
-    last: { ...result('called off by ada'), isCalledOff: true },
+    last: { ...result('called off by ada'), isCancelled: true },
     says: null,
   },
   {
@@ -71,6 +71,6 @@ describe('the backup_last_failed metric', () => {
     };
     expect(valueAfter(result(null))).to.equal(0);
     expect(valueAfter(result('disk full'))).to.equal(1);
-    expect(valueAfter({ ...result('called off by ada'), isCalledOff: true })).to.equal(0);
+    expect(valueAfter({ ...result('called off by ada'), isCancelled: true })).to.equal(0);
   });
 });

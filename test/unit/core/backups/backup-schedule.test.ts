@@ -284,7 +284,7 @@ describe('scheduled backups', () => {
       for (const schedule of [DUMP, FULL]) {
         expectFailed(failing(schedule), true);
         const next = afterRecord(at(failing(schedule), '2026-11-22T02:00:00.000Z'));
-        expectFailed(finish(next, 'cancelled', { isCalledOff: true }), true);
+        expectFailed(finish(next, 'cancelled', { isCancelled: true }), true);
         expectFailed(finish(next, null), false);
       }
     });

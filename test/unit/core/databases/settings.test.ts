@@ -192,7 +192,7 @@ primary_slot_name = 'pgswarm_pg1'
 
   it('applies the delay and disables streaming for an archive-fed standby', () => {
     const late = { replication: 'archive', hotStandby: false, applyDelayMs: 3_600_000 } as const;
-    const text = renderSettings(settings({ late }), machine());
+    const text = renderSettings(settings({ delayed: late }), machine());
     expect(valueOf(text, 'hot_standby')).to.equal("'off'");
     expect(valueOf(text, 'recovery_min_apply_delay')).to.equal("'3600000ms'");
     expect(valueOf(renderSettings(settings(), machine()), 'recovery_min_apply_delay')).to.equal(

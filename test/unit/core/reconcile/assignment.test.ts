@@ -122,7 +122,7 @@ describe('the open segment', () => {
     expect(isLeftOpen(pair)).to.equal(true);
     const late = { replication: 'archive', hotStandby: true, applyDelayMs: 0 } as const;
     const [pg1, ...others] = pair.record.spec.servers;
-    const servers = [pg1!, ...others.map((each) => ({ ...each, late }))];
+    const servers = [pg1!, ...others.map((each) => ({ ...each, delayed: late }))];
     expect(isLeftOpen(withSpec(pair, { servers }))).to.equal(undefined);
   });
 });
@@ -133,7 +133,7 @@ describe('a preview on a standby', () => {
     const request = { id: 'r', target: { point: { kind: 'latest' } } } as never;
     const orderWith = (current: InPlaceRestoreRequest | null): unknown => {
       const restore = { server: 'pg1', wanted: request, current, decision: null };
-      const situation = withState(running(), { rehearsal, restore });
+      const situation = withState(running(), { scratchRestore: rehearsal, restore });
       return findAssignment(buildClusterView(situation, situation.state!), 'pg2')?.scratchRestore
         ?.id;
     };
@@ -143,7 +143,7 @@ describe('a preview on a standby', () => {
 
 describe('a server whose last report is outdated', () => {
   const task = { request: {}, begun: { server: 'pg2', order: { id: 'x', parent: null } } } as never;
-  const ordered = withState(running(), { backup: task, rehearsal: task });
+  const ordered = withState(running(), { backup: task, scratchRestore: task });
   const ordersOf = (situation: ClusterSnapshot): unknown => {
     const later = { ...situation, nowMs: situation.nowMs + 10_000 };
     const assignment = findAssignment(buildClusterView(later, later.state!), 'pg2');

@@ -226,7 +226,7 @@ const rows: readonly Row[] = [
     name: 'the primary is next and no standby can take over',
     situation: withState(pair, {
       fenced: ['pg2'],
-      restart: { id: 'r', servers: ['pg1'], rollout: { because: 'x', primary: 'relieved' } },
+      restart: { id: 'r', servers: ['pg1'], rollout: { because: 'x', primary: 'switchover' } },
     }),
     rule: 'restart-in-place',
   },
@@ -530,7 +530,7 @@ describe('configuration', () => {
     const restart = {
       id: 'r',
       servers: ['pg3', 'pg1'],
-      rollout: { because: 'x', primary: 'relieved' },
+      rollout: { because: 'x', primary: 'switchover' },
     } as const;
     const { end } = wayOf(withState(three, { restart, request }));
     expect(end.state).to.include({ primary: 'pg2', restart: null });
@@ -558,7 +558,7 @@ describe('configuration', () => {
     const restart = {
       id: 'r',
       servers: ['pg2'],
-      rollout: { because: 'x', primary: 'relieved' },
+      rollout: { because: 'x', primary: 'switchover' },
     } as const;
     const { priorities } = held.record.spec.failover;
     const failover = { ...held.record.spec.failover, priorities: { ...priorities, pg3: 200 } };
@@ -572,7 +572,7 @@ describe('configuration', () => {
   });
 
   it('orders no restart during a role change, or before the primary has switched over', () => {
-    const restart = { id: 'r', servers: ['pg1'], rollout: { because: '', primary: 'relieved' } };
+    const restart = { id: 'r', servers: ['pg1'], rollout: { because: '', primary: 'switchover' } };
     const orderOf = (state: Partial<ClusterState>): unknown => {
       const situation = withState(pair, state);
       const task = findAssignment(buildClusterView(situation, situation.state!), 'pg1')?.task;
@@ -591,7 +591,7 @@ describe('configuration', () => {
     const restart = {
       id: 'r',
       servers: ['pg3', 'pg1'],
-      rollout: { because: '', primary: 'relieved' },
+      rollout: { because: '', primary: 'switchover' },
     } as const;
     const promoted = withState(three, { primary: 'pg3', restart });
     const task = findAssignment(buildClusterView(promoted, promoted.state!), 'pg1')?.task;

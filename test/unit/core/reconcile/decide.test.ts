@@ -634,13 +634,13 @@ const CASES: readonly Case[] = [
   { name: 'all volumes empty', situation: heard, rule: 'initialise' },
   {
     name: 'initdb under way',
-    situation: withState(heard, { initialising: 'pg1' }),
+    situation: withState(heard, { initializingServer: 'pg1' }),
     rule: 'await-initialise',
   },
   {
     name: 'a backup of a different major version',
     situation: withReport(
-      withSpec(withState(heard, { initialising: 'pg1' }), {
+      withSpec(withState(heard, { initializingServer: 'pg1' }), {
         bootstrap: {
           restore: { volume: '', remoteOf: 'old', target: DRILL_RECOVERY_TARGET, backup: null },
         },
@@ -654,7 +654,7 @@ const CASES: readonly Case[] = [
   {
     name: 'a wrong image in a container that is being replaced',
     situation: withReport(
-      withSpec(withState(heard, { initialising: 'pg1' }), {
+      withSpec(withState(heard, { initializingServer: 'pg1' }), {
         bootstrap: {
           restore: { volume: '', remoteOf: 'old', target: DRILL_RECOVERY_TARGET, backup: null },
         },
@@ -666,7 +666,7 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'a restore under way',
-    situation: withReport(withState(heard, { initialising: 'pg1' }), 'pg1', {
+    situation: withReport(withState(heard, { initializingServer: 'pg1' }), 'pg1', {
       busy: 'restoring: 40%',
     }),
     rule: 'await-initialise',
@@ -674,7 +674,7 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'the server running initdb was removed from the spec',
-    situation: withSpec(withState(heard, { initialising: 'pg9' }), { primary: 'pg2' }),
+    situation: withSpec(withState(heard, { initializingServer: 'pg9' }), { primary: 'pg2' }),
     rule: 'initialise',
   },
   {
@@ -948,7 +948,7 @@ const CASES: readonly Case[] = [
   {
     name: 'the primary is back after an aborted switchover',
     situation: withState(pair, {
-      refusal: {
+      abortedSwitchover: {
         generation: 1,
         to: 'pg2',
         because: '',
@@ -1161,7 +1161,7 @@ const CASES: readonly Case[] = [
   ...RESTORES,
   {
     name: 'a requested drill runs on the standby',
-    situation: withState(pair, { rehearsal: { request: DRILL, begun: null } }),
+    situation: withState(pair, { scratchRestore: { request: DRILL, begun: null } }),
     rule: 'rehearsal-begin',
     because: /pg2 is available to run a restore drill/,
   },
@@ -1173,7 +1173,7 @@ const CASES: readonly Case[] = [
     situation: withReport(
       withReport(
         withState(pair, {
-          rehearsal: {
+          scratchRestore: {
             request: { ...DRILL, kind: 'preview', target: { ...DRILL_RECOVERY_TARGET, point } },
             begun: null,
           },
@@ -1203,7 +1203,7 @@ const CASES: readonly Case[] = [
         })),
       }),
       {
-        rehearsal: { request: DRILL, begun: null },
+        scratchRestore: { request: DRILL, begun: null },
         lastDrill: { ...UNPROVEN, id: 'r1', server, problem, at: pair.now },
       },
     ),
@@ -1212,9 +1212,13 @@ const CASES: readonly Case[] = [
   })),
   {
     name: 'a drill runs on the primary if the standby has no backups',
-    situation: withReport(withState(pair, { rehearsal: { request: DRILL, begun: null } }), 'pg1', {
-      backups: [BACKUP],
-    }),
+    situation: withReport(
+      withState(pair, { scratchRestore: { request: DRILL, begun: null } }),
+      'pg1',
+      {
+        backups: [BACKUP],
+      },
+    ),
     rule: 'rehearsal-begin',
     because: /pg1 is available to run a restore drill/,
   },
@@ -1241,7 +1245,7 @@ const CASES: readonly Case[] = [
     name: `an off-site drill with protocols ${first} and ${second}`,
     situation: withReport(
       withReport(
-        withState(pair, { rehearsal: { request: { ...DRILL, isRemote: true }, begun: null } }),
+        withState(pair, { scratchRestore: { request: { ...DRILL, isRemote: true }, begun: null } }),
         'pg1',
         { protocol: first },
       ),
@@ -1253,7 +1257,7 @@ const CASES: readonly Case[] = [
   })),
   {
     name: 'a drill is running',
-    situation: withReport(withState(pair, { rehearsal: rehearsing('drill') }), 'pg2', {
+    situation: withReport(withState(pair, { scratchRestore: rehearsing('drill') }), 'pg2', {
       scratchRestore: { id: 'r1', state: 'running', words: 'unpacking b1', outcome: null },
     }),
     rule: 'rehearsal-waits',
@@ -1261,7 +1265,7 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'a drill succeeded',
-    situation: withReport(withState(pair, { rehearsal: rehearsing('drill') }), 'pg2', {
+    situation: withReport(withState(pair, { scratchRestore: rehearsing('drill') }), 'pg2', {
       scratchRestore: { id: 'r1', state: 'ended', words: '', outcome: OUTCOME },
     }),
     rule: 'rehearsal-end',
@@ -1269,7 +1273,7 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'a report about an earlier drill is ignored',
-    situation: withReport(withState(pair, { rehearsal: rehearsing('drill') }), 'pg2', {
+    situation: withReport(withState(pair, { scratchRestore: rehearsing('drill') }), 'pg2', {
       scratchRestore: { id: 'r0', state: 'ended', words: '', outcome: OUTCOME },
     }),
     rule: 'rehearsal-waits',
@@ -1277,7 +1281,7 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'a drill was cancelled for higher-priority work',
-    situation: withReport(withState(pair, { rehearsal: rehearsing('drill') }), 'pg2', {
+    situation: withReport(withState(pair, { scratchRestore: rehearsing('drill') }), 'pg2', {
       scratchRestore: {
         id: 'r1',
         state: 'given up',
@@ -1290,7 +1294,7 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'a preview is ready',
-    situation: withReport(withState(pair, { rehearsal: rehearsing('preview') }), 'pg2', {
+    situation: withReport(withState(pair, { scratchRestore: rehearsing('preview') }), 'pg2', {
       scratchRestore: { id: 'r1', state: 'ready', words: 'restored', outcome: OUTCOME },
     }),
     rule: 'rehearsal-waits',
@@ -1299,7 +1303,7 @@ const CASES: readonly Case[] = [
   {
     name: 'a preview expires after two hours',
     situation: withReport(
-      withState(pair, { rehearsal: rehearsing('preview', '2025-12-31T22:00:00.000Z') }),
+      withState(pair, { scratchRestore: rehearsing('preview', '2025-12-31T22:00:00.000Z') }),
       'pg2',
       { scratchRestore: { id: 'r1', state: 'ready', words: 'restored', outcome: OUTCOME } },
     ),
@@ -1309,7 +1313,7 @@ const CASES: readonly Case[] = [
   {
     name: "restore time does not count toward a preview's lifetime",
     situation: withReport(
-      withState(pair, { rehearsal: rehearsing('preview', '2025-12-31T20:00:00.000Z') }),
+      withState(pair, { scratchRestore: rehearsing('preview', '2025-12-31T20:00:00.000Z') }),
       'pg2',
       {
         scratchRestore: {
@@ -1327,7 +1331,7 @@ const CASES: readonly Case[] = [
   {
     name: 'a preview does not expire while it is being restored',
     situation: withReport(
-      withState(pair, { rehearsal: rehearsing('preview', '2025-12-31T20:00:00.000Z') }),
+      withState(pair, { scratchRestore: rehearsing('preview', '2025-12-31T20:00:00.000Z') }),
       'pg2',
       { scratchRestore: { id: 'r1', state: 'running', words: 'unpacking b1', outcome: null } },
     ),
@@ -1336,7 +1340,9 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'a preview does not expire before a new operator leader receives a report',
-    situation: withState(pair, { rehearsal: rehearsing('preview', '2025-12-31T20:00:00.000Z') }),
+    situation: withState(pair, {
+      scratchRestore: rehearsing('preview', '2025-12-31T20:00:00.000Z'),
+    }),
     rule: 'rehearsal-waits',
     because: /not started yet/,
   },
@@ -1455,7 +1461,13 @@ const CASES: readonly Case[] = [
   {
     name: 'the same switchover was recently abandoned',
     situation: withState(asked, {
-      refusal: { generation: 2, to: 'pg2', because: 'it was slow', at: asked.now, attempts: 1 },
+      abortedSwitchover: {
+        generation: 2,
+        to: 'pg2',
+        because: 'it was slow',
+        at: asked.now,
+        attempts: 1,
+      },
     }),
     rule: 'switchover-refused',
     because: /it was slow\. The switchover will be retried at 2026-01-01T00:11:00/,
@@ -1564,7 +1576,10 @@ const CASES: readonly Case[] = [
     situation: withSpec(stopping, {
       servers: stopping.record.spec.servers.map((each) =>
         each.name === 'pg2'
-          ? { ...each, late: { replication: 'streaming', hotStandby: true, applyDelayMs: 60_000 } }
+          ? {
+              ...each,
+              delayed: { replication: 'streaming', hotStandby: true, applyDelayMs: 60_000 },
+            }
           : each,
       ),
     }),

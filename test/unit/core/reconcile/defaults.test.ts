@@ -62,7 +62,7 @@ describe('defaults', () => {
         ],
       }),
     );
-    expect(servers.map(({ late }) => late)).to.deep.equal([
+    expect(servers.map(({ delayed }) => delayed)).to.deep.equal([
       undefined,
       { replication: 'streaming', hotStandby: true, applyDelayMs: 3_600_000 },
       { replication: 'archive', hotStandby: false, applyDelayMs: 0 },

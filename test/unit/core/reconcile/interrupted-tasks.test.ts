@@ -17,7 +17,7 @@ const isScratch = (kind: Kind) => kind === 'drill' || kind === 'preview';
 
 const pair = running();
 const calm = (world: ClusterSnapshot) => settle(world).situation;
-const taskOf = ({ state }: ClusterSnapshot) => state!.backup ?? state!.rehearsal;
+const taskOf = ({ state }: ClusterSnapshot) => state!.backup ?? state!.scratchRestore;
 const viewOf = (world: ClusterSnapshot) => buildClusterView(world, world.state!);
 
 function request(kind: Kind, server: string | null, more = {}): ClusterSnapshot {
@@ -25,7 +25,7 @@ function request(kind: Kind, server: string | null, more = {}): ClusterSnapshot 
   const options = { incremental: false, format: 'tar', bytesPerSecondMax: null, ...more } as const;
   const target = { target: DRILL_RECOVERY_TARGET, backup: null };
   return isScratch(kind)
-    ? withState(pair, { rehearsal: { request: { ...common, ...target, kind }, begun: null } })
+    ? withState(pair, { scratchRestore: { request: { ...common, ...target, kind }, begun: null } })
     : withState(pair, {
         backup: { request: { ...common, ...options, method: kind }, begun: null },
       });

@@ -135,7 +135,7 @@ describe('a declared major upgrade', () => {
   it('keeps assigning the old version, and is rehearsed first', () => {
     const situation = declared();
     expect(assignmentOf(situation, 'pg2').settings.version).to.equal(17);
-    expect(afterRecord(situation).state!.rehearsal!.request.upgrade).to.deep.equal({
+    expect(afterRecord(situation).state!.scratchRestore!.request.upgrade).to.deep.equal({
       to: 18,
       method: 'link',
     });
@@ -227,7 +227,7 @@ describe('a declared major upgrade', () => {
     const states = [requestUpgradeBackup(declared().state!, null, '')];
     for (let n = 0; n < 3; n += 1) states.push(recordBackupResult(states[n]!, failure));
     expect(states.map(({ backup }) => backup !== null)).to.deep.equal([true, true, true, false]);
-    expect(recordBackupResult(states[0]!, { ...failure, isCalledOff: true }).backup).to.equal(null);
+    expect(recordBackupResult(states[0]!, { ...failure, isCancelled: true }).backup).to.equal(null);
     expect(recordBackupResult(states[0]!, { ...failure, problem: null }).backup).to.equal(null);
   });
 

@@ -89,7 +89,7 @@ const otherBackup = [request, begin('other'), end('other', '2026-01-01T00:14:00.
 const DISCARDS: Readonly<Record<string, Step>> = {
   'a major upgrade or its undo': (state) => ({
     ...state,
-    ...{ term: state.term + 1, backup: null, restart: null, rehearsal: null },
+    ...{ term: state.term + 1, backup: null, restart: null, scratchRestore: null },
   }),
   'a rollback': cancelPendingWork,
   'an older state record': () => ({ ...pair.state!, lastDrill: drillOf('older', EARLIER) }),
@@ -117,7 +117,7 @@ describe('the result that a command reports', () => {
 
   it('is not that of the backup that follows a cancellation', async () => {
     const cancel: Step = (state) =>
-      recordBackupResult(state, { ...resultOf('not begun'), problem: 'off', isCalledOff: true });
+      recordBackupResult(state, { ...resultOf('not begun'), problem: 'off', isCancelled: true });
     const { code, text } = await run('backup orders', [[cancel, event('backup'), ...otherBackup]]);
     expect(code, text).to.equal(1);
     expect((await run('backup orders', [[cancel, event('backup')]])).text).to.include(

@@ -38,7 +38,13 @@ const wish: Omit<InPlaceRestoreRequest, 'id'> = {
 const current: InPlaceRestoreRequest = { ...wish, id: 'r1' };
 const task: RestoreTask = { server: 'pg1', wanted: null, current, decision: null };
 const failover = {
-  ...{ generation: 1, at: wish.at, reason: 'its lease is over', harmless: null, knownLsn: null },
+  ...{
+    generation: 1,
+    at: wish.at,
+    reason: 'its lease is over',
+    stopEvidence: null,
+    knownLsn: null,
+  },
 };
 
 const DIVERGENCE: WalDivergence = {

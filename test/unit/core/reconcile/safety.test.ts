@@ -87,12 +87,12 @@ const PHASES: Record<string, ClusterSnapshot> = {
     term: 0,
     volumes: {},
   }),
-  initialising: withState(pair, {
+  initializing: withState(pair, {
     systemIdentifier: null,
     primary: null,
     term: 0,
     volumes: {},
-    initialising: 'pg1',
+    initializingServer: 'pg1',
   }),
   'standby not cloned': withState(pair, { volumes: { pg1: pair.state!.volumes['pg1']! } }),
 };
@@ -189,7 +189,8 @@ describe('safety in all two-server states', () => {
         expect(situation.state!.volumes[server.name], name).to.equal(undefined);
       }
       for (const next of written(situation)) {
-        if (next.initialising === null || situation.state!.initialising !== null) continue;
+        if (next.initializingServer === null || situation.state!.initializingServer !== null)
+          continue;
         for (const server of view.servers) expect(server.volume?.kind, name).to.equal('empty');
       }
     }
@@ -229,7 +230,7 @@ describe('a new operator leader', () => {
     const visited: ClusterSnapshot[] = [];
     settle(empty(), (each) => visited.push(each));
     const begun = visited.filter(({ state }) => state !== null);
-    expect(begun.map(({ state }) => state!.initialising)).to.include('pg1');
+    expect(begun.map(({ state }) => state!.initializingServer)).to.include('pg1');
     for (const situation of begun) {
       const { decision, situation: end } = settle(successor(situation, 9));
       expect(decision.rule).to.equal('steady');

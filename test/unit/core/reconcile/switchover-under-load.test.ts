@@ -90,7 +90,7 @@ describe('a switchover that is aborted after the primary was stopped', () => {
   };
 
   it('records no downtime while the primary is still down', () => {
-    expect(aborted.state?.refusal?.hasCausedDowntime).to.equal(true);
+    expect(aborted.state?.abortedSwitchover?.hasCausedDowntime).to.equal(true);
     expect(decide(aborted).rule).not.to.equal('switchover-writes-resumed');
   });
 
@@ -117,8 +117,8 @@ describe('a switchover that is aborted after the primary was stopped', () => {
       { currentAssignment, postgres: fenced },
     ].map(
       (report) =>
-        afterRecord(aged(withReport(stopping, 'pg1', report), 11_000, 11_000)).state!.refusal!
-          .isDueToFailure,
+        afterRecord(aged(withReport(stopping, 'pg1', report), 11_000, 11_000)).state!
+          .abortedSwitchover!.isDueToFailure,
     );
     expect(causes).to.deep.equal([undefined, true, true, true]);
   });
@@ -130,7 +130,7 @@ describe('a switchover that is aborted after the primary was stopped', () => {
     const early = formatLsn(1n);
     const refusals = [early, postgres.receivedLsn].map((receivedLsn) => {
       const report = { postgres: { ...postgres, receivedLsn, replayedLsn: early } };
-      return afterRecord(withReport(stopped, 'pg2', report)).state!.refusal!;
+      return afterRecord(withReport(stopped, 'pg2', report)).state!.abortedSwitchover!;
     });
     expect(refusals.map((each) => each.isDueToFailure)).to.deep.equal([true, undefined]);
   });
@@ -139,7 +139,9 @@ describe('a switchover that is aborted after the primary was stopped', () => {
     const recorded = afterRecord(resumed);
     const ruleAt = (delayMs: number, change: Partial<AbortedSwitchover>): string =>
       decide({
-        ...withState(recorded, { refusal: { ...recorded.state!.refusal!, ...change } }),
+        ...withState(recorded, {
+          abortedSwitchover: { ...recorded.state!.abortedSwitchover!, ...change },
+        }),
         now: new Date(Date.parse(resumed.now) + delayMs).toISOString(),
       }).rule;
     expect(ruleAt(59_000, { isDueToFailure: true })).to.equal('switchover-refused');

@@ -126,7 +126,9 @@ describe('an edit that changes several things', () => {
       attempts: 1,
       hasCausedDowntime: true,
     } as const;
-    const { conditions } = statusOf(settle(withState(edited, { refusal })).situation);
+    const { conditions } = statusOf(
+      settle(withState(edited, { abortedSwitchover: refusal })).situation,
+    );
     expect(conditions.find(({ type }) => type === 'PrimaryAsDeclared')?.message).to.include(
       'pgswarm-orders-pg1 has not released port 5432 yet, which first requires a switchover to pg2: the last attempt was aborted: pg1 did not stop',
     );
@@ -145,7 +147,7 @@ describe('an edit that changes several things', () => {
       {
         servers: [
           pg1,
-          { ...pg2, late: { replication: 'streaming', hotStandby: true, applyDelayMs: 1 } },
+          { ...pg2, delayed: { replication: 'streaming', hotStandby: true, applyDelayMs: 1 } },
           pg3,
         ],
       },

@@ -3,15 +3,11 @@
  * requires two.
  */
 import { expect } from 'chai';
-import {
-  toStoredRecord,
-  upgradeStoredRecord,
-} from '../../../../src/core/reconcile/earlier-records';
+import { decodeStateRecord, encodeStateRecord } from '../../../../src/adapters/stored/state-record';
 import { type LeaseContract } from '../../../../src/core/model/protocol';
 import { type ClusterState } from '../../../../src/core/model/state';
 import { running } from '../../../support/world';
 
-const NAME = 'pgswarm.orders.state';
 const all: LeaseContract = { ttlMs: 5000, peers: ['pg2', 'pg3'] };
 const butOne: LeaseContract = { ...all, maySkip: 1 };
 const withContract = (contract: LeaseContract | null): ClusterState => ({
@@ -20,9 +16,8 @@ const withContract = (contract: LeaseContract | null): ClusterState => ({
 });
 /** Serializes the state as the store would. */
 const stored = (state: ClusterState): ClusterState =>
-  JSON.parse(JSON.stringify(toStoredRecord(NAME, state))) as ClusterState;
-const read = (record: ClusterState): ClusterState =>
-  upgradeStoredRecord(NAME, record) as ClusterState;
+  JSON.parse(JSON.stringify(encodeStateRecord(state))) as ClusterState;
+const read = (record: ClusterState): ClusterState => decodeStateRecord(record);
 
 describe('a contract under which the primary may skip a peer', () => {
   it('appears as no contract to an earlier version', () => {
