@@ -1,6 +1,6 @@
 /**
  * Runs leader election for this operator. Reads and writes the leader record as decided by
- * `core/failover/leadership`, and reports when leadership is gained or lost.
+ * `core/availability/failover/leadership`, and reports when leadership is gained or lost.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Log } from '../adapters/log';

@@ -101,7 +101,7 @@ export interface FailedCondition {
 
 /**
  * The cluster's condition types. Rules can only set a condition to `False`. A condition becomes
- * `True` only when its health check passes (see ../conditions).
+ * `True` only when its health check passes (see reporting/conditions).
  */
 export type ConditionType =
   | 'Ready'
