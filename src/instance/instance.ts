@@ -352,7 +352,7 @@ export class Instance {
         await sleep(ms);
         if (!isStillRequested()) return;
       }
-      const isAboutToDetach = this.#mustDetach && !this.#state.values.isDetached;
+      const isAboutToDetach = this.#mustDetach && !this.#state.run.values.isDetached;
       if (!isAboutToDetach) await this.#runtime.postgres.refreshStatus();
     }
     if (isStillRequested()) this.#state.set({ rollCall });

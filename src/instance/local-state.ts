@@ -19,13 +19,15 @@ import {
 import { MAX_RETAINED_INTERRUPTIONS } from '../core/reconcile/interruptions';
 import { type DatabaseWarningsReport } from '../core/postgres/types';
 import { type Lsn } from '../core/postgres/lsn';
-import { type InitialDatabaseInfo, type ServerDetails } from '../adapters/postgres/observe';
+import { type InitialDatabaseInfo } from '../adapters/postgres/observe';
 import { type LocalServerState, type LeasePermissions } from './next-action/facts';
 import { type InstanceComponent, type ComponentReportFields } from './instance-component';
 import { needsUpstream, type RejoinState } from './rejoin/rejoin-method';
 import { EMPTY_VOLUME_MARKERS, type VolumeMarkers } from './volume/volume';
 import { type UpgradeAttemptReport } from '../core/model/protocol/major-upgrade';
 import { type Upstream, type WalPosition } from '../core/postgres/replication-types';
+import { type PostgresPort } from './postgres/postgres-port';
+import { hasChanges, isSame, RunState, type RunValues } from './run-state';
 
 export interface InstanceIdentity {
   readonly cluster: string;
@@ -33,19 +35,7 @@ export interface InstanceIdentity {
   readonly bootId: string;
 }
 
-/** The observations that `LocalPostgres` provides. */
-export interface PostgresObservation {
-  readonly report: PostgresReport;
-  readonly details: ServerDetails | null;
-  readonly queryProblem: ServerProblem | null;
-  readonly streamProblem: ServerProblem | null;
-  readonly isUpstreamUnreachable: boolean;
-  /** Whether PostgreSQL was started with client access disabled. Defaults to false. */
-  readonly isClientAccessDisabled?: boolean;
-  /** Whether the control data or the end of WAL could not be read. Defaults to false. */
-  readonly isUnreadable?: boolean;
-}
-
+/** Values that outlive a run of PostgreSQL. The others are in `RunState`. */
 interface LocalStateValues {
   readonly assignment: Assignment | null;
   /** The flush LSN of each standby, as known to the operator leader. */
@@ -58,20 +48,13 @@ interface LocalStateValues {
   readonly rejoin: RejoinState | null;
   /** The upstream that this process last configured, or null if it has not configured one. */
   readonly upstream: Upstream | null;
-  /** The running standby has detached from its upstream and from the archives. */
-  readonly isDetached: boolean;
-  /** The running server is prepared for a switchover. */
-  readonly isPreparedForSwitchover: boolean;
   /** An upstream address that turned out to be unreachable. */
   readonly unreachableAddress: string | null;
-  /** The settings applied to the running server. */
-  readonly settingsApplied: InstanceSettings | null;
   /**
    * Parameters such as `max_connections` that this standby cannot lower until the primary has
    * lowered them.
    */
   readonly heldBack: readonly string[];
-  readonly lacksPrimaryLimits: boolean;
   readonly timelineBeforeGap: number;
   /** The configuration that prevented PostgreSQL from starting, and the resulting error. */
   readonly refused: {
@@ -80,28 +63,10 @@ interface LocalStateValues {
     /** Whether PostgreSQL was seen to start with other settings. */
     readonly isConfirmed: boolean;
   } | null;
-  /**
-   * The settings used for the last reconciliation of database roles, or null if none has run since
-   * this server became primary.
-   */
-  readonly rolesEnsured: InstanceSettings | null;
-  /** Whether a user changed the owner's password. Null until this primary has checked. */
-  readonly isPasswordChanged: boolean | null;
-  /**
-   * The password rotation state found in the existing database. Null unless the operator has
-   * requested it by setting `inheritedPasswords` to `pending`.
-   */
-  readonly loginsInData: NonNullable<Report['loginsInData']> | null;
   /** Networks from which a superuser may log in. Empty until a user requests access. */
   readonly superuserNetworks: readonly string[];
   /** The addresses of the pooling endpoints that are in contact with this server. */
   readonly poolerAddresses: readonly string[];
-  /**
-   * The result of reconciling the declared roles and databases, with the settings that were used.
-   * Null before the first pass.
-   */
-  readonly declared:
-    (Omit<DeclaredObjectsReport, 'isDone'> & { readonly settings: InstanceSettings }) | null;
   /**
    * The result of reconciling the publications and subscriptions, with the settings that were used.
    * Null before the first pass.
@@ -118,13 +83,8 @@ interface LocalStateValues {
    * has been refreshed for that roll call.
    */
   readonly rollCall: string | null;
-  /** The value of `synchronous_standby_names` applied to the running server. */
-  readonly syncApplied: string | null;
-  readonly syncAttempted: readonly string[];
   /** An LSN that follows every commit of `markers.syncOverride`, or null if none is known yet. */
   readonly overrideEndLsn: Lsn | null;
-  /** The slots in `synchronized_standby_slots`, or null if there are no logical subscribers. */
-  readonly synchronizedSlots: readonly string[] | null;
   /** ID of a restore that reached the end of WAL before its recovery target. */
   readonly unreachedRestoreId: string | null;
   /** The major upgrade that this process has prepared, or has failed to perform. */
@@ -202,17 +162,16 @@ function withPendingRestart(
 const contractOf = ({ task }: Assignment): LeaseContract | null =>
   task.kind === 'primary' ? task.contract : null;
 
-const isSame = (a: unknown, b: unknown): boolean =>
-  a === b || JSON.stringify(a) === JSON.stringify(b);
-
 export class LocalState {
   readonly #options: LocalStateOptions;
   #sequence = 0;
   #interruptions = 0;
   #values: LocalStateValues;
+  #run: RunState;
 
   constructor(options: LocalStateOptions) {
     this.#options = options;
+    this.#run = new RunState(options.onChange);
     this.#values = {
       assignment: null,
       positions: {},
@@ -221,30 +180,19 @@ export class LocalState {
       markers: options.persisted?.markers ?? EMPTY_VOLUME_MARKERS,
       rejoin: null,
       upstream: null,
-      isDetached: false,
-      isPreparedForSwitchover: false,
       unreachableAddress: null,
-      settingsApplied: null,
       heldBack: [],
-      lacksPrimaryLimits: false,
       timelineBeforeGap: 0,
       refused: null,
-      rolesEnsured: null,
-      isPasswordChanged: null,
-      loginsInData: null,
       superuserNetworks: [],
       poolerAddresses: [],
-      declared: null,
       logical: null,
       checkpointedFor: null,
       isCheckpointing: false,
       isCheckpointStalled: false,
       restartedFor: null,
       rollCall: null,
-      syncApplied: null,
-      syncAttempted: [],
       overrideEndLsn: null,
-      synchronizedSlots: null,
       unreachedRestoreId: null,
       upgradeAttempt: null,
       isLeaving: false,
@@ -261,9 +209,21 @@ export class LocalState {
     return this.#values;
   }
 
+  /** The state of the latest run. Take it before the first `await` of any work that writes to it. */
+  get run(): RunState {
+    return this.#run;
+  }
+
+  /** Discards the state of the previous run. Call this before PostgreSQL starts. */
+  beginRun(values: Partial<RunValues>): RunState {
+    const before = this.#run;
+    this.#run = new RunState(this.#options.onChange, values);
+    if (hasChanges(before.values, this.#run.values)) this.#options.onChange();
+    return this.#run;
+  }
+
   set(changes: Partial<Omit<LocalStateValues, 'assignment' | 'positions'>>): void {
-    const known: Readonly<Record<string, unknown>> = { ...this.#values };
-    const isNew = Object.entries(changes).some(([name, value]) => !isSame(known[name], value));
+    const isNew = hasChanges<LocalStateValues>(this.#values, changes);
     this.#values = { ...this.#values, ...changes };
     if (isNew) this.#options.onChange();
   }
@@ -318,7 +278,8 @@ export class LocalState {
    * user drops them.
    */
   get provision(): InitialDatabaseInfo | null {
-    const { assignment, rolesEnsured } = this.#values;
+    const { assignment } = this.#values;
+    const { rolesEnsured } = this.#run.values;
     if (assignment === null) return null;
     const { database, owner } = assignment.settings;
     const isDone = rolesEnsured?.database === database && rolesEnsured.owner === owner;
@@ -335,50 +296,34 @@ export class LocalState {
 
   /** Collects the state needed to choose the next action. */
   facts(
-    observation: PostgresObservation,
+    postgres: PostgresPort,
     permissions: LeasePermissions & Pick<LocalServerState, 'mustDetach'>,
   ): LocalServerState {
-    const { assignment, volume, upstream, checkpointedFor } = this.#values;
-    const { report, details, queryProblem, streamProblem, isUpstreamUnreachable } = observation;
+    const { assignment } = this.#values;
+    const { details } = postgres;
     return {
+      ...this.#values,
+      ...this.#run.values,
+      ...permissions,
       task: assignment?.task ?? null,
       term: assignment?.term ?? null,
-      volume,
-      markers: this.#values.markers,
-      rejoin: this.#values.rejoin,
-      postgres: report,
-      upstream,
-      isDetached: this.#values.isDetached,
-      lacksPrimaryLimits: this.#values.lacksPrimaryLimits,
-      timelineBeforeGap: this.#values.timelineBeforeGap,
-      isPreparedForSwitchover: this.#values.isPreparedForSwitchover,
-      hasSettings: this.#matchesAssignedSettings(this.#values.settingsApplied),
+      postgres: postgres.report,
+      hasSettings: this.#matchesAssignedSettings(this.#run.values.settingsApplied),
       hasRoles: this.#hasAssignedRoles(),
       slots: details?.slots ?? null,
       logicalSlots: details?.logicalSlots ?? [],
-      synchronizedSlots: this.#values.synchronizedSlots,
-      checkpointedFor,
-      queryProblem,
-      streamProblem,
-      isUpstreamUnreachable,
-      unreachableAddress: this.#values.unreachableAddress,
-      isClientAccessDisabled: observation.isClientAccessDisabled ?? false,
-      isUnreadable: observation.isUnreadable ?? false,
-      unreachedRestoreId: this.#values.unreachedRestoreId,
-      walEndLsn: this.#values.walEndLsn,
-      upgradeAttempt: this.#values.upgradeAttempt,
-      ...permissions,
-      syncApplied: this.#values.syncApplied,
-      syncAttempted: this.#values.syncAttempted,
-      overrideEndLsn: this.#values.overrideEndLsn,
-      restartedFor: this.#values.restartedFor,
-      positions: this.#values.positions,
+      queryProblem: postgres.queryProblem,
+      streamProblem: postgres.streamProblem,
+      isUpstreamUnreachable: postgres.isUpstreamUnreachable,
+      isClientAccessDisabled: postgres.isClientAccessDisabled,
+      isUnreadable: postgres.isUnreadable,
     };
   }
 
   /** Whether reconciliation of roles and databases has been attempted for the current spec. */
   get areDeclaredMade(): boolean {
-    const { declared, assignment } = this.#values;
+    const { assignment } = this.#values;
+    const { declared } = this.#run.values;
     const { roles, databases, logins, owner, database } = assignment?.settings ?? {};
     if (declared === null) {
       return (roles ?? databases ?? logins ?? assignment?.hasInheritedData) === undefined;
@@ -415,12 +360,12 @@ export class LocalState {
   }
 
   #logins(): Pick<Report, 'loginsInData'> {
-    const { loginsInData, rolesEnsured } = this.#values;
+    const { loginsInData, rolesEnsured } = this.#run.values;
     return loginsInData === null || rolesEnsured === null ? {} : { loginsInData };
   }
 
   #declared(): { readonly declared?: DeclaredObjectsReport } {
-    const { declared } = this.#values;
+    const { declared } = this.#run.values;
     const isDone = this.areDeclaredMade;
     if (declared === null) {
       return isDone ? {} : { declared: { isDone, problem: null, passwordsChanged: [] } };
@@ -448,7 +393,7 @@ export class LocalState {
 
   /** Opening the cluster changes no role, and the clients of a cutover are waiting for it. */
   #hasAssignedRoles(): boolean {
-    const { rolesEnsured } = this.#values;
+    const { rolesEnsured } = this.#run.values;
     if (this.#matchesAssignedSettings(rolesEnsured)) return true;
     if (rolesEnsured?.isClosed !== true) return false;
     const { isClosed: _, ...opened } = rolesEnsured;
@@ -456,13 +401,15 @@ export class LocalState {
   }
 
   #closure(): Pick<Report, 'isClosedToClients'> {
-    const { assignment, settingsApplied } = this.#values;
+    const { assignment } = this.#values;
+    const { settingsApplied } = this.#run.values;
     const isClosed = assignment?.settings.isClosed === true || settingsApplied?.isClosed === true;
     return isClosed ? { isClosedToClients: true } : {};
   }
 
   #appliedGeneration(): { readonly generation?: number | null } {
-    const { assignment, settingsApplied } = this.#values;
+    const { assignment } = this.#values;
+    const { settingsApplied } = this.#run.values;
     if (assignment?.generation === undefined) return {};
     const isApplied =
       this.#matchesAssignedSettings(settingsApplied) && this.#options.hasSeenReload();
@@ -475,7 +422,8 @@ export class LocalState {
    * disk cannot detach. The operator ignores its LSN, so its answer only rules out promises.
    */
   #acknowledgedRollCall({ state }: PostgresReport, disk: Report['dataDisk']): string | null {
-    const { assignment, rollCall, isDetached } = this.#values;
+    const { assignment, rollCall } = this.#values;
+    const { isDetached } = this.#run.values;
     const isFinal = assignment?.leaveUpstream !== true || state !== 'standby' || isDetached;
     return isFinal || (disk?.state ?? 'ok') !== 'ok' ? rollCall : null;
   }
@@ -484,7 +432,8 @@ export class LocalState {
   snapshot(postgres: PostgresReport): Omit<Report, 'sequence'> {
     const { assignment, volume, busy, problem, checkpointedFor } = this.#values;
     const { restartedFor, isLeaving, divergence, heldBack, refused, contents } = this.#values;
-    const { isPasswordChanged, interruptions, synchronizedSlots } = this.#values;
+    const { interruptions } = this.#values;
+    const { isPasswordChanged, synchronizedSlots } = this.#run.values;
     const { strayLsn, reclonedFor, losslessTerm, syncOverride } = this.#values.markers;
     const { through } = this.#values.upstream ?? {};
     const parts = this.#options.parts().reduce((all, part) => ({ ...all, ...part.report() }), IDLE);

@@ -62,7 +62,7 @@ import {
   prepareForRestore,
   selectAssignedVersion,
 } from './postgres/starting';
-import { configureUpstream, detachFromUpstream } from './postgres/upstream';
+import { detachFromUpstream, followUpstream } from './postgres/upstream';
 import {
   dataDirectory,
   recordPrimaryTerm,
@@ -80,6 +80,7 @@ import { measureWalEnd } from './outdated-state/measure-wal';
 import { cancelUpgrade, performUpgradeStep } from './major-upgrade/actions';
 import { markUpgradedDataUsed } from './major-upgrade/volume';
 import { renderSynchronousStandbyNames } from '../core/model/sync-sets';
+import { waitForSetting } from './postgres/server-waits';
 
 type ActionHandler<Kind extends InstanceAction['kind']> = (
   context: ActionContext,
@@ -184,10 +185,10 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
     );
     await writeRecoveryConfig(dataDirectory(environment.dataVolume), { isPrimary: true });
     await postgres.reload();
-    state.set({ isPreparedForSwitchover: false });
+    state.run.set({ isPreparedForSwitchover: false });
     // Reapply the settings, because a primary no longer has to keep parameters such as
     // `max_connections` as high as its upstream's.
-    if (state.values.heldBack.length > 0) state.set({ settingsApplied: null });
+    if (state.values.heldBack.length > 0) state.run.set({ settingsApplied: null });
   },
   'get-ready': async (
     { environment, postgres, summaries, state, log },
@@ -197,7 +198,7 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
     const directory = dataDirectory(environment.dataVolume);
     await writeRecoveryConfig(directory, { isPrimary, isRoleChangeImminent });
     await postgres.reload({ isReported: false });
-    state.set({ isPreparedForSwitchover: isRoleChangeImminent });
+    state.run.set({ isPreparedForSwitchover: isRoleChangeImminent });
     await summaries.setKeepAwake(isRoleChangeImminent && !isPrimary).catch((error: unknown) => {
       log.info('Could not query the WAL summarizer', { error: errorMessage(error) });
     });
@@ -208,13 +209,7 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
     if (context.state.values.volume.kind === 'tagged') await ensureArchiveOpen(context);
     await context.postgres.inspect();
   },
-  follow: async (context, { upstream, unreachableAddress }) => {
-    if (unreachableAddress !== undefined) context.state.set({ unreachableAddress });
-    const isChange = context.state.values.upstream !== null;
-    await configureUpstream(context, upstream);
-    await (isChange ? context.postgres.reconnect() : context.postgres.reload());
-    context.postgres.forgetStreamFailures();
-  },
+  follow: followUpstream,
   'note-term': async (context, { term }) => await noteTerm(context, term),
   'leave-upstream': detachFromUpstream,
   reconfigure: reconfigurePostgres,
@@ -252,13 +247,12 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
   'set-awaited': async ({ environment, postgres, state }, { slots }) => {
     // Before removing slots from `synchronized_standby_slots`, remove them from the report, so that
     // the operator stops relying on them before the change takes effect.
-    state.set({
-      synchronizedSlots:
-        state.values.synchronizedSlots?.filter((name) => slots?.includes(name)) ?? null,
-    });
+    const { run } = state;
+    const kept = run.values.synchronizedSlots?.filter((name) => slots?.includes(name));
+    run.set({ synchronizedSlots: kept ?? null });
     await writeSynchronizedSlots(dataDirectory(environment.dataVolume), slots);
     await postgres.reload();
-    state.set({ synchronizedSlots: slots });
+    run.set({ synchronizedSlots: slots });
   },
   'drop-outdated-slots': async ({ log, postgres }, { slots }) => {
     await dropStaleLogicalSlots(postgres.connection, slots);
@@ -346,16 +340,17 @@ async function setSync(
 ): Promise<void> {
   const directory = dataDirectory(environment.dataVolume);
   const names = renderSynchronousStandbyNames(sync);
+  const { run } = state;
   // The value is unknown after a failed attempt, which a manual edit may have caused.
-  if (state.values.syncApplied === null) await discardConfigEdits(directory);
-  const syncAttempted = [...new Set([...listOwnSyncNames(state.values), names])];
-  state.set({ syncApplied: null, syncAttempted });
+  if (run.values.syncApplied === null) await discardConfigEdits(directory);
+  const syncAttempted = [...new Set([...listOwnSyncNames(run.values), names])];
+  run.set({ syncApplied: null, syncAttempted });
   await writeSyncStandbyConfig(directory, sync);
   await postgres.reload();
-  await postgres.waitForSetting('synchronous_standby_names', names);
+  await waitForSetting(postgres.connection, 'synchronous_standby_names', names);
   // An earlier observation would be mistaken for an override.
   if (postgres.report.state === 'primary') await postgres.refreshStatus();
-  state.set({ syncApplied: names });
+  run.set({ syncApplied: names });
 }
 
 async function noteSyncOverride(

@@ -6,33 +6,12 @@ import {
   type LeaseExtensionRequest,
   type VolumeReport,
 } from '../core/model/protocol';
-import { type LocalPostgres } from './postgres/local-postgres';
+import { type PostgresPort } from './postgres/postgres-port';
 import { type InstanceIdentity, type LocalState, type PersistedVolumeState } from './local-state';
 import { type InstanceComponent } from './instance-component';
 import { type Watchdog } from './lease/watchdog';
 import { type InstanceAction } from './next-action/action';
 import { type LedgerStorage } from './outdated-state/ledger-keeper';
-
-/** The subset of `LocalPostgres` needed to observe, stop and fence the server. */
-export type PostgresPort = Pick<
-  LocalPostgres,
-  | 'report'
-  | 'externalReport'
-  | 'details'
-  | 'hasSeenReload'
-  | 'queryProblem'
-  | 'streamProblem'
-  | 'isUpstreamUnreachable'
-  | 'isClientAccessDisabled'
-  | 'mayWrite'
-  | 'hasRun'
-  | 'lacksWal'
-  | 'pollIntervalMs'
-  | 'inspect'
-  | 'refreshStatus'
-  | 'stop'
-  | 'fence'
->;
 
 /** Requests lease extensions from the other servers when the operator leader is unreachable. */
 export interface PeersPort {

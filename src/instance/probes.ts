@@ -1,11 +1,9 @@
 /** Assembles the workers that check PostgreSQL from the outside, as a client or a DBA would. */
-import { type Log } from '../adapters/log';
 import { OperatingError } from '../core/base/errors';
 import { type ServerActivity } from '../core/model/protocol';
 import { type InstanceComponent } from './instance-component';
 import { ActivityMonitor, type ActivityMonitorOptions } from './postgres/activity-monitor';
 import { ConnectionProbe } from './postgres/connection-probe';
-import { type LocalPostgres } from './postgres/local-postgres';
 import { PageChecker } from './postgres/page-checker';
 import {
   describeWalReceiver,
@@ -13,21 +11,19 @@ import {
   ReplicationProbe,
 } from './postgres/replication-probe';
 import { type WorkerSupervisor } from './workers/supervisor';
+import { type ActionDependencies } from './action-context';
 
-interface ProbeOptions extends ActivityMonitorOptions {
-  readonly postgres: LocalPostgres;
-  readonly directory: string;
-  readonly log: Log;
-}
+type ProbeOptions = ActivityMonitorOptions &
+  ActionDependencies<'environment' | 'machine' | 'postgres'> & { readonly directory: string };
 
 export class Probes {
   #activity: ActivityMonitor | null = null;
 
   /** Starts the workers, and returns those that contribute to the report. */
   start(supervisor: WorkerSupervisor, options: ProbeOptions): readonly InstanceComponent[] {
-    const { postgres, machine, log } = options;
+    const { log } = options;
     const pages = new PageChecker(options);
-    const connections = new ConnectionProbe(postgres, machine, options.directory);
+    const connections = new ConnectionProbe(options);
     this.#activity = new ActivityMonitor({
       ...options,
       otherFindings: () => [

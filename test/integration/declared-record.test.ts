@@ -22,6 +22,7 @@ import { verifierMatchesPassword } from '../../src/adapters/postgres/scram';
 import { reconcileDeclaredObjects } from '../../src/adapters/postgres/declared-objects';
 import { deriveRolePassword } from '../../src/adapters/keys';
 import { Client } from 'pg';
+import { RunState } from '../../src/instance/run-state';
 
 const role = (name: string, more: Partial<RoleSpec> = {}): RoleSpec => ({
   ...{ name, password: 'generated', memberOf: [], connectionLimit: -1, settings: {} },
@@ -51,13 +52,13 @@ describe('the record of declared objects', () => {
       machine: server.address,
       binDirectory,
       secrets: new ClusterKeys({ control: Buffer.from(key), replication: key, owner: key }, null),
-      state: { values, set: (found: object) => Object.assign(values, found) },
+      state: { values, run: new RunState(() => undefined) },
       postgres: { report: { state: 'primary' } },
       log: createLogger({ silent: true }),
     } as unknown as DeclaredObjectsReconcilerOptions;
     await reconcileRoles(options as unknown as Parameters<typeof reconcileRoles>[0]);
     await new DeclaredObjectsReconciler(options).run();
-    const declared = options.state.values.declared!;
+    const declared = options.state.run.values.declared!;
     expect(declared.problem).to.equal(null);
     return { ...declared, isDone: true };
   }

@@ -17,7 +17,7 @@ import {
   revokeAllPreviousPasswords,
 } from '../../src/core/reconcile/transitions/credentials';
 import { ClusterKeys } from '../../src/instance/cluster-keys';
-import { type LocalState } from '../../src/instance/local-state';
+import { RunState, type RunValues } from '../../src/instance/run-state';
 import {
   DeclaredObjectsReconciler,
   type DeclaredObjectsReconcilerOptions,
@@ -43,7 +43,7 @@ describe('passwords in existing data', () => {
   let record: ClusterState;
   let key: string;
 
-  async function reconcile(next: ClusterState, shop = SHOP): Promise<LocalState['values']> {
+  async function reconcile(next: ClusterState, shop = SHOP): Promise<RunValues> {
     record = next;
     const settings = {
       owner: 'app',
@@ -55,7 +55,7 @@ describe('passwords in existing data', () => {
     const options = {
       machine: server.address,
       secretsDirectory,
-      state: { values, set: (changes: object) => Object.assign(values, changes) },
+      state: { values, run: new RunState(() => undefined) },
       postgres: { report: { state: 'primary' } },
       log: createLogger({ silent: true }),
     } as unknown as DeclaredObjectsReconcilerOptions;
@@ -65,13 +65,13 @@ describe('passwords in existing data', () => {
     );
     await reconcileRoles({ ...options, secrets });
     await new DeclaredObjectsReconciler({ ...options, secrets }).run();
-    expect(options.state.values.declared?.problem ?? null).to.equal(null);
-    return options.state.values;
+    expect(options.state.run.values.declared?.problem ?? null).to.equal(null);
+    return options.state.run.values;
   }
 
   const rotate = () => reconcile(ROLES.reduce(recordPasswordRotation, record));
   const finish = () => reconcile(revokeAllPreviousPasswords(record));
-  async function adopt(newKey: string, saved = FRESH): Promise<LocalState['values']> {
+  async function adopt(newKey: string, saved = FRESH): Promise<RunValues> {
     key = newKey;
     const { loginsInData } = await reconcile({ ...saved, inheritedPasswords: 'pending' });
     return await reconcile(recordInheritedLogins(record, loginsInData!));

@@ -19,7 +19,8 @@ import { type LeaseContract, type HeartbeatResponse } from '../../core/model/pro
 import { type WalPosition } from '../../core/postgres/replication-types';
 import { type Watchdog } from './watchdog';
 import { type InstanceIdentity } from '../local-state';
-import { type PeersPort, type PostgresPort } from '../ports';
+import { type PeersPort } from '../ports';
+import { type PostgresPort } from '../postgres/postgres-port';
 
 export interface LeaseKeeperPorts {
   readonly identity: InstanceIdentity;

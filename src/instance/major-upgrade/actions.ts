@@ -341,7 +341,6 @@ async function changeDataDirectory(
       walEndLsn: null,
       timelineBeforeGap: 0,
       contents: null,
-      declared: null,
       logical: null,
     });
     await postgres.inspect();

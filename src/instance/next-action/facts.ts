@@ -36,7 +36,7 @@ export interface LocalServerState extends LeasePermissions {
   readonly upstream: Upstream | null;
   /** The standby must stop receiving WAL from any source. */
   readonly mustDetach: boolean;
-  /** The standby has stopped receiving WAL. Reset when PostgreSQL starts. */
+  /** The running standby has stopped receiving WAL. */
   readonly isDetached: boolean;
   /** Replay needs a limit, such as `max_connections`, above both the running and the declared value. */
   readonly lacksPrimaryLimits?: boolean;

@@ -65,6 +65,7 @@ export async function reconfigurePostgres(
   >,
 ): Promise<void> {
   const { environment, postgres, state } = context;
+  const { run } = state;
   await context.endpoints.waitForNarrowedAccess();
   const directory = dataDirectory(environment.dataVolume);
   const settings = await hbaUpdates.run(directory, async () => {
@@ -78,7 +79,7 @@ export async function reconfigurePostgres(
     }
   });
   await postgres.reload();
-  state.set({ settingsApplied: settings });
+  run.set({ settingsApplied: settings });
 }
 
 /** Whether the server accepts connections, which is required for validating pg_hba.conf. */

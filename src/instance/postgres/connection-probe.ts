@@ -3,7 +3,6 @@
  * including the observer's, keep working without the postmaster, so they do not reveal that fault.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type LocalPostgresAddress } from '../../adapters/postgres/local-connection';
 import { answersConnections, readScheduling } from '../../adapters/postgres/probe';
 import {
   isProcessHung,
@@ -16,71 +15,73 @@ import { CATALOG_LOCKED } from '../../core/databases/activity/logins';
 import { type ActivityFinding } from '../../core/model/protocol';
 import { type InstanceComponent } from '../instance-component';
 import { type Worker } from '../workers/worker';
-import { type LocalPostgres } from './local-postgres';
+import { type ActionDependencies } from '../action-context';
+import { dataDirectory } from '../volume/volume';
+import { type PostmasterRun } from './postmaster-run';
 
 const PROBE_INTERVAL_MS = 3000;
 const ANSWER_TIMEOUT_MS = 3000;
 
-type ProbedPostgres = Pick<
-  LocalPostgres,
-  'runningPid' | 'killHung' | 'completeForeignShutdown' | 'report'
->;
+type Dependencies = ActionDependencies<'environment' | 'machine' | 'postgres'>;
+
+interface ProbeResults {
+  /** The consecutive probes that were not answered. */
+  readonly unanswered: readonly UnansweredProbe[];
+  readonly isCatalogLocked: boolean;
+}
 
 export class ConnectionProbe implements Worker, InstanceComponent {
   readonly name = 'connection-probe';
-  readonly #postgres: ProbedPostgres;
-  readonly #address: LocalPostgresAddress;
-  readonly #directory: string;
-  #isCatalogLocked = false;
-  /** The consecutive unanswered probes of the postmaster with this PID. */
-  #unanswered: { readonly pid: number; readonly probes: readonly UnansweredProbe[] } | null = null;
+  readonly #dependencies: Dependencies;
+  #latest: (ProbeResults & { readonly run: PostmasterRun }) | null = null;
 
-  constructor(postgres: ProbedPostgres, address: LocalPostgresAddress, directory: string) {
-    this.#directory = directory;
-    this.#postgres = postgres;
-    this.#address = address;
+  constructor(dependencies: Dependencies) {
+    this.#dependencies = dependencies;
   }
 
   get intervalMs(): number {
-    return this.#probes.length === 0 ? PROBE_INTERVAL_MS : 0;
+    return this.#results.unanswered.length === 0 ? PROBE_INTERVAL_MS : 0;
   }
 
   report(): ReturnType<InstanceComponent['report']> {
-    return this.#probes.length < PROBES_UNTIL_REPORTED ? {} : { areConnectionsHanging: true };
+    const { unanswered } = this.#results;
+    return unanswered.length < PROBES_UNTIL_REPORTED ? {} : { areConnectionsHanging: true };
   }
 
   findings(): readonly ActivityFinding[] {
-    return this.#isCatalogLocked && this.isEnabled() ? [CATALOG_LOCKED] : [];
+    return this.#results.isCatalogLocked ? [CATALOG_LOCKED] : [];
   }
 
   isEnabled(): boolean {
-    return this.#postgres.runningPid !== null;
+    return this.#dependencies.postgres.run?.runningPid != null;
   }
 
   async run(): Promise<void> {
-    const pid = this.#postgres.runningPid;
-    if (pid === null) return;
-    const beganAtMs = performance.now();
-    if (await answersConnections(this.#address, ANSWER_TIMEOUT_MS)) {
-      this.#unanswered = null;
-      this.#isCatalogLocked =
-        this.#postgres.report.state === 'unknown' &&
-        (await findWaitingLogins(this.#directory)).length > 0;
-      await this.#postgres.completeForeignShutdown();
+    const { environment, machine, postgres } = this.#dependencies;
+    const { run } = postgres;
+    const pid = run?.runningPid ?? null;
+    if (run === null || pid === null) return;
+    const [before, beganAtMs] = [this.#results, performance.now()];
+    if (await answersConnections(machine, ANSWER_TIMEOUT_MS)) {
+      const isCatalogLocked =
+        run.report.state === 'unknown' &&
+        (await findWaitingLogins(dataDirectory(environment.dataVolume))).length > 0;
+      this.#latest = { run, unanswered: [], isCatalogLocked };
+      await run.completeForeignShutdown();
       return;
     }
     // A full queue fails at once, and must not make the probes count faster.
     await sleep(Math.max(0, beganAtMs + ANSWER_TIMEOUT_MS - performance.now()), undefined, {
       ref: false,
     });
-    const probe = await readScheduling(pid);
-    if (pid !== this.#postgres.runningPid) return;
-    this.#unanswered = { pid, probes: [...this.#probes, probe].slice(-PROBES_UNTIL_HUNG) };
-    if (isProcessHung(this.#probes)) await this.#postgres.killHung();
+    const unanswered = [...before.unanswered, await readScheduling(pid)].slice(-PROBES_UNTIL_HUNG);
+    this.#latest = { ...before, run, unanswered };
+    if (run.runningPid !== null && isProcessHung(unanswered)) await run.killHung();
   }
 
-  get #probes(): readonly UnansweredProbe[] {
-    const { pid, probes = [] } = this.#unanswered ?? {};
-    return pid === this.#postgres.runningPid ? probes : [];
+  /** The results apply only while the postmaster that was probed is running. */
+  get #results(): ProbeResults {
+    const latest = this.#latest;
+    return latest?.run.runningPid == null ? { unanswered: [], isCatalogLocked: false } : latest;
   }
 }

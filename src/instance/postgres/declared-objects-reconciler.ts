@@ -65,12 +65,12 @@ export class DeclaredObjectsReconciler implements Worker {
     const { state, postgres } = this.#options;
     const { report } = postgres;
     if (report.state === 'standby') return report.isWarm !== true;
-    return report.state === 'primary' && state.values.rolesEnsured !== null;
+    return report.state === 'primary' && state.run.values.rolesEnsured !== null;
   }
 
   isDue(): boolean {
     const { state, postgres } = this.#options;
-    const isOutdated = state.values.declared === null || !state.areDeclaredMade;
+    const isOutdated = state.run.values.declared === null || !state.areDeclaredMade;
     return (
       (postgres.report.state === 'primary' && isOutdated) || performance.now() >= this.#dueAtMs
     );
@@ -87,7 +87,7 @@ export class DeclaredObjectsReconciler implements Worker {
     await (postgres.report.state === 'standby'
       ? withLocalConnection(machine, (connection) => endLockedSessions(connection, cluster))
       : this.#reconcile(assignment.settings, cluster));
-    const { missingDatabases = [] } = state.values.declared ?? {};
+    const { missingDatabases = [] } = state.run.values.declared ?? {};
     const isWatching = missingDatabases.some(({ dropLsn }) => dropLsn !== undefined);
     this.#dueAtMs =
       performance.now() + (isWatching ? DROP_WATCH_INTERVAL_MS : RECONCILE_INTERVAL_MS);
@@ -95,6 +95,7 @@ export class DeclaredObjectsReconciler implements Worker {
 
   async #reconcile(settings: InstanceSettings, cluster: DeclaringCluster): Promise<void> {
     const { machine, secrets, binDirectory, state, log } = this.#options;
+    const { run } = state;
     const { roles = [], databases = [], logins = {} } = settings;
     const { passwords: own, problems } = await readPasswordSecrets(
       this.#options.secretsDirectory,
@@ -123,9 +124,9 @@ export class DeclaredObjectsReconciler implements Worker {
     if (done.length > 0) {
       log.info('Updated roles and databases to match the cluster file', { done });
     }
-    if (problem !== null && problem !== state.values.declared?.problem) {
+    if (problem !== null && problem !== run.values.declared?.problem) {
       log.warn('Could not reconcile a role or database declared in the cluster file', { problem });
     }
-    state.set({ declared: { ...declared, settings, problem, passwordsChanged } });
+    run.set({ declared: { ...declared, settings, problem, passwordsChanged } });
   }
 }

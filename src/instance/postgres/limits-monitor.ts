@@ -38,18 +38,22 @@ export class ParameterLimitsMonitor implements Worker {
 
   isEnabled(): boolean {
     const { state, postgres } = this.#options;
-    const { heldBack, lacksPrimaryLimits } = state.values;
-    return heldBack.length > 0 || lacksPrimaryLimits || isReplayPaused(postgres.report);
+    const { lacksPrimaryLimits } = state.run.values;
+    return (
+      state.values.heldBack.length > 0 || lacksPrimaryLimits || isReplayPaused(postgres.report)
+    );
   }
 
   async run(): Promise<void> {
     const { state, postgres, machine, directory, binDirectory } = this.#options;
+    const { run } = state;
     const limits = await loadPrimaryParameterLimits(directory, binDirectory);
-    const { heldBack, settingsApplied } = state.values;
+    const { heldBack } = state.values;
+    const { settingsApplied } = run.values;
     if (settingsApplied === null) return;
     const required = getRequiredStandbyLimits(settingsApplied, machine, limits);
-    if (Object.keys(required).join() !== heldBack.join()) state.set({ settingsApplied: null });
-    state.set({
+    if (Object.keys(required).join() !== heldBack.join()) run.set({ settingsApplied: null });
+    run.set({
       lacksPrimaryLimits: isReplayPaused(postgres.report) && (await this.#isRunningBelow(required)),
     });
   }

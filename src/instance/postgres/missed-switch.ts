@@ -49,16 +49,6 @@ export class MissedSwitchDetector {
     return this.#problem;
   }
 
-  /** Call this whenever PostgreSQL starts. */
-  reset(): void {
-    this.#reached = 1;
-    this.#requested = 1;
-    this.#begun = 1;
-    this.#upstreamForks = [];
-    this.#missedSinceMs = null;
-    this.#problem = null;
-  }
-
   /** The upstream's history reveals a missed switch even if the WAL receiver exits too fast to be seen. */
   setUpstreamForks(forks: readonly ForkPoint[]): void {
     this.#upstreamForks = forks;

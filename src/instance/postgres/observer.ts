@@ -1,7 +1,7 @@
-/** Polls the running server over a single connection. */
+/** Polls one run of the server over a single connection. */
 import { join } from 'node:path';
 import {
-  LocalConnection,
+  type LocalConnection,
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
 import {
@@ -31,7 +31,7 @@ import { ReplayTimelineTracker } from './replay-timeline';
 import { wakePostmaster, logStandbySnapshot, SlotSyncTrigger } from './slot-sync';
 import { alignDelay } from '../../adapters/align-delay';
 
-const OBSERVE_EVERY_MS = 1000;
+export const OBSERVE_EVERY_MS = 1000;
 /**
  * The polling interval for details that rarely change. Changes made by pgswarm trigger an immediate
  * refresh.
@@ -67,15 +67,13 @@ export interface PostgresObserverOptions {
    */
   readonly provision?: () => InitialDatabaseInfo | null;
   readonly log: Log;
+  /** Called whenever any observable property may have changed. */
   readonly onChange: () => void;
 }
 
 export class PostgresObserver {
-  readonly connection: LocalConnection;
-  readonly #directory: string;
-  readonly #log: Log;
-  readonly #onChange: () => void;
-  readonly #provision: () => InitialDatabaseInfo | null;
+  readonly #options: PostgresObserverOptions;
+  readonly #connection: LocalConnection;
   readonly #slotCopies: SlotSyncTrigger;
   readonly #replayTimeline: ReplayTimelineTracker;
   readonly missedSwitch: MissedSwitchDetector;
@@ -90,7 +88,7 @@ export class PostgresObserver {
   #reloadedAtMs = 0;
   /** The highest timeline observed since the server started. */
   #timeline = 0;
-  #received = new ReceivedPositionTracker();
+  readonly #received = new ReceivedPositionTracker();
   /** The upstream's highest LSN observed since the server started. */
   #upstreamLsn: Lsn | null = null;
   #upstreamTimeline = 0;
@@ -101,17 +99,19 @@ export class PostgresObserver {
   /** The latest query error, and when the failures began. */
   #queryFailure: { readonly message: string; readonly sinceMs: number } | null = null;
   #streamEndsAtMs = -Infinity;
-  #intervalMs = OBSERVE_EVERY_MS;
+  #intervalMs: number;
   /**
    * Set during a promotion to slow down this observer. The promotion needs the CPU and already
    * polls the server every few milliseconds.
    */
   isPromoting = false;
-  #run = new AbortController();
+  #hasEnded = false;
   #wake: () => void = () => undefined;
 
-  constructor(options: PostgresObserverOptions) {
-    this.connection = new LocalConnection(options.address);
+  constructor(options: PostgresObserverOptions, connection: LocalConnection, intervalMs: number) {
+    this.#options = options;
+    this.#connection = connection;
+    this.#intervalMs = intervalMs;
     this.#slotCopies = new SlotSyncTrigger({
       logSnapshot: async () => await logStandbySnapshot(options.address),
       connect: async () => await wakePostmaster(options.address),
@@ -125,10 +125,6 @@ export class PostgresObserver {
       readStart: async (timeline) => await readTimelineStart(wal, timeline),
       findReplayTimeline: async (lsn) => await this.#replayTimeline.findAt(lsn),
     });
-    this.#directory = options.directory;
-    this.#log = options.log;
-    this.#onChange = options.onChange;
-    this.#provision = options.provision ?? (() => null);
   }
 
   /**
@@ -158,7 +154,7 @@ export class PostgresObserver {
     return this.#running?.state === 'standby' && this.#running.receiver?.status === 'streaming';
   }
 
-  set intervalMs(value: number) {
+  setInterval(value: number): void {
     if (value === this.#intervalMs) return;
     this.#intervalMs = value;
     this.#wake();
@@ -166,39 +162,30 @@ export class PostgresObserver {
 
   /** Polls once immediately, then continues in the background until `end` is called. */
   async begin(): Promise<void> {
-    this.#run = new AbortController();
     this.#beganAtMs = performance.now();
-    this.#lastNotified = '';
-    this.#detailsDueAtMs = 0;
-    this.#timeline = 0;
-    this.#replayTimeline.reset();
-    this.missedSwitch.reset();
-    this.#received = new ReceivedPositionTracker();
-    this.#upstreamLsn = null;
-    this.#upstreamTimeline = 0;
-    this.#paces = NO_PACES;
-    await this.observe();
-    void this.#observeUntilEnded(this.#run.signal);
+    await this.observeAll();
+    void this.#observeUntilEnded();
   }
 
+  /** Ends the observation permanently. The result of a poll in progress is ignored. */
   end(): void {
-    this.#run.abort();
-    this.#wake();
-    this.connection.close();
-    this.#publishedSample = this.#samples;
-    this.#queryFailure = null;
+    this.#hasEnded = true;
     this.#running = null;
-    this.#details = null;
+    this.#wake();
   }
 
   async observe(): Promise<void> {
+    if (!this.#hasEnded) await this.#poll();
+  }
+
+  async #poll(): Promise<void> {
     try {
       const details =
         performance.now() >= this.#detailsDueAtMs ? await this.#observeDetails() : null;
-      const sample = await observeServer(this.connection, this.#details?.pendingRestart ?? []);
+      const sample = await observeServer(this.#connection, this.#details?.pendingRestart ?? []);
       if (details !== null) this.#slotCopies.triggerSync(sample, details);
       const running = await this.#trackTimeline(sample);
-      if (running === null) return;
+      if (running === null || this.#hasEnded) return;
       if (running.state === 'primary') {
         this.#paces = trackPaces(this.#paces, running, performance.now());
       }
@@ -223,14 +210,14 @@ export class PostgresObserver {
         message: errorMessage(error),
         sinceMs: this.#queryFailure?.sinceMs ?? performance.now(),
       };
-      if (this.#running !== null && !this.#run.signal.aborted) {
-        this.#log.warn('Could not query PostgreSQL', { error: errorMessage(error) });
+      if (this.#running !== null) {
+        this.#options.log.warn('Could not query PostgreSQL', { error: errorMessage(error) });
       }
       this.#running = null;
       this.#lastNotified = '';
       this.#detailsDueAtMs = 0;
     }
-    this.#onChange();
+    this.#options.onChange();
   }
 
   /**
@@ -257,7 +244,8 @@ export class PostgresObserver {
     // Set the next refresh time before running the query, so that a concurrent reload can still
     // schedule an earlier refresh.
     this.#detailsDueAtMs = beganAtMs + DETAILS_INTERVAL_MS;
-    const details = await observeServerDetails(this.connection, this.#directory, this.#provision());
+    const { directory, provision } = this.#options;
+    const details = await observeServerDetails(this.#connection, directory, provision?.() ?? null);
     this.#details = details;
     this.#detailsQueriedAtMs = beganAtMs;
     return details;
@@ -323,8 +311,8 @@ export class PostgresObserver {
     return this.#detailsQueriedAtMs >= this.#reloadedAtMs;
   }
 
-  async #observeUntilEnded(ended: AbortSignal): Promise<void> {
-    for (;;) {
+  async #observeUntilEnded(): Promise<void> {
+    while (!this.#hasEnded) {
       await new Promise<void>((resolve) => {
         const timer = setTimeout(resolve, this.#untilNextMs);
         this.#wake = () => {
@@ -332,7 +320,6 @@ export class PostgresObserver {
           resolve();
         };
       });
-      if (ended.aborted) return;
       await this.observe();
     }
   }

@@ -19,11 +19,6 @@ export class ReplayTimelineTracker {
     this.#log = log;
   }
 
-  /** Discards the last result. Call it whenever PostgreSQL starts. */
-  reset(): void {
-    this.#known = null;
-  }
-
   /**
    * Returns the server's timeline. If the query fails, the result is the control file's timeline,
    * which is a lower bound, and the next call retries.

@@ -32,6 +32,7 @@ export async function reconcileRoles(dependencies: RoleDependencies): Promise<vo
   const { machine, secrets, state } = dependencies;
   const settings = getAssignedSettings(state);
   const { owner, database } = settings;
+  const { run } = state;
   const cluster = describeDeclaringCluster({ ...state.values.assignment, settings });
   await withLocalConnection(machine, async (connection) => {
     const endpoints =
@@ -50,11 +51,7 @@ export async function reconcileRoles(dependencies: RoleDependencies): Promise<vo
       isDatabaseMissing: await isDatabaseMissing(connection, cluster),
     });
     const loginsInData = await reconcileRotationMarkers(connection, settings);
-    state.set({
-      rolesEnsured: settings,
-      loginsInData,
-      isPasswordChanged: result.isPasswordChanged,
-    });
+    run.set({ rolesEnsured: settings, loginsInData, isPasswordChanged: result.isPasswordChanged });
   });
 }
 
@@ -78,7 +75,7 @@ export function createRolesWorker(
     name: 'roles',
     intervalMs: RECONCILE_INTERVAL_MS,
     maxBackoffMs: RECONCILE_INTERVAL_MS,
-    isEnabled: () => postgres.report.state === 'primary' && state.values.rolesEnsured !== null,
+    isEnabled: () => postgres.report.state === 'primary' && state.run.values.rolesEnsured !== null,
     run: () => reconcileRoles(dependencies),
   };
 }

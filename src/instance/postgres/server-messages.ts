@@ -40,13 +40,6 @@ export class FailureLogCollector {
   #exit: string | null = null;
   #crash: string | null = null;
 
-  clear(): void {
-    this.awaitsRestart = false;
-    this.#sinceStart = [];
-    this.#exit = null;
-    this.#crash = null;
-  }
-
   add({ level, message, fields }: LogEntry): void {
     if (EXIT.test(message)) this.#exit = message;
     this.awaitsRestart ||= CRASH_SHUTDOWN.test(message);

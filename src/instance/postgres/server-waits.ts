@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Log } from '../../adapters/log';
 import { type LocalConnection } from '../../adapters/postgres/local-connection';
-import { findWalReceivers } from '../../adapters/postgres/processes';
+import { findWalReceivers, signalProcess } from '../../adapters/postgres/processes';
 import {
   IS_STANDBY_SQL,
   CURRENT_SETTING_SQL,
@@ -102,20 +102,12 @@ export async function terminateWalReceiver(directory: string, abort: AbortSignal
   for (;;) {
     const receivers = await findWalReceivers(directory);
     if (receivers.length === 0) return;
-    for (const pid of receivers) if (!signalled.has(pid)) terminateProcess(pid);
+    for (const pid of receivers) if (!signalled.has(pid)) signalProcess(pid, 'SIGTERM');
     for (const pid of receivers) signalled.add(pid);
     if (performance.now() > deadlineMs) {
       const message = `timed out after ${WAL_RECEIVER_EXIT_TIMEOUT_MS / 1000} s waiting for the WAL receiver to exit`;
       throw new OperatingError('transient', 'StreamGoesOn', message);
     }
     await sleep(POLL_MS, undefined, { signal: abort });
-  }
-}
-
-export function terminateProcess(pid: number): void {
-  try {
-    process.kill(pid, 'SIGTERM');
-  } catch {
-    // The process has already exited.
   }
 }

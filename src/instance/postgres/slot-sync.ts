@@ -13,6 +13,7 @@ import {
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
 import { type ServerDetails, type RunningServerReport } from '../../adapters/postgres/observe';
+import { signalProcess } from '../../adapters/postgres/processes';
 import { IS_STANDBY_SQL, LOG_STANDBY_SNAPSHOT_SQL } from '../../adapters/postgres/sql';
 
 /**
@@ -49,7 +50,8 @@ export class SlotSyncTrigger {
   ): void {
     if (running.state === 'standby') {
       this.#slots = '';
-      if (slotCopier != null) wake(slotCopier);
+      // SIGHUP wakes a sleeping process. The only side effect is a configuration reload.
+      if (slotCopier != null) signalProcess(slotCopier, 'SIGHUP');
       const hasUpstream = running.receiver?.status === 'streaming';
       if (lacksSlotCopier === true && hasUpstream) this.#runInBackground(this.#options.connect);
       return;
@@ -87,16 +89,5 @@ async function queryOnce(address: LocalPostgresAddress, text: string): Promise<v
     );
   } catch {
     // Ignore the error, because the observer already reports an unresponsive server.
-  }
-}
-
-/**
- * Wakes a sleeping PostgreSQL process with SIGHUP. The only side effect is a configuration reload.
- */
-function wake(pid: number): void {
-  try {
-    process.kill(pid, 'SIGHUP');
-  } catch {
-    // The process has already exited.
   }
 }

@@ -115,11 +115,11 @@ export async function startStandby(
   if (isAligned !== true && !(await clearStaleWalBeforeStandbyStart(context, upstream, signal))) {
     return;
   }
-  if (upstream !== null && postgres.lacksDirectory) {
+  if (upstream !== null && postgres.run?.lacksDirectory === true) {
     await createUpstreamTablespaceDirectories(context, upstream);
   }
   // Discard streaming failures that occurred before this start.
-  postgres.forgetStreamFailures();
+  postgres.run?.forgetStreamFailures();
   const hasLeft = hasLeftRecordedLineage(context);
   const stuck = new AbortController();
   const watch = setInterval(() => {
@@ -195,15 +195,9 @@ export async function startPostgres(
   // Keep the existing `synchronous_standby_names` until the operator sends an assignment.
   if (task !== undefined) await writeSyncStandbyConfig(directory, sync);
   const syncApplied = task === undefined ? null : renderSynchronousStandbyNames(sync);
-  state.set({
-    rolesEnsured: null,
-    declared: null,
-    isPasswordChanged: null,
-    settingsApplied: null,
+  const run = state.beginRun({
     syncApplied,
-    syncAttempted: [],
     synchronizedSlots: await readSynchronizedSlots(directory),
-    isDetached: false,
     isPreparedForSwitchover: isRoleChangeImminent,
   });
   // The start that would have shown whether the settings were to blame was aborted.
@@ -211,7 +205,7 @@ export async function startPostgres(
   state.recordRestart();
   try {
     if (state.values.assignment === null) await starting();
-    else state.set({ settingsApplied: await applyAssignedSettings(context, starting) });
+    else run.set({ settingsApplied: await applyAssignedSettings(context, starting) });
   } catch (error) {
     // Do not fall back to the previous settings, which would allow clients to connect to the
     // isolated server.
@@ -219,7 +213,7 @@ export async function startPostgres(
     await startWithPreviousSettings(context, error, { starting, signal });
   }
   // Applying the settings again reports the restart that lowers those limits.
-  if (limits.wereRaised) state.set({ settingsApplied: null });
+  if (limits.wereRaised) run.set({ settingsApplied: null });
   await saveFallbackSettings(directory);
 }
 

@@ -1,6 +1,7 @@
 /** Attaches a standby to its upstream and detaches it. */
 import { rm } from 'node:fs/promises';
 import { writeFileDurably } from '../../adapters/postgres/durable-files';
+import { findWalReceivers, signalProcess } from '../../adapters/postgres/processes';
 import { isSlotSyncEnabled } from '../../core/databases/logical-slots';
 import {
   streamingPassfilePath,
@@ -10,8 +11,10 @@ import {
 import { type Upstream } from '../../core/postgres/replication-types';
 import { writeUpstreamConfig } from './data-directory';
 import { formatPgpassEntry } from '../cluster-keys';
-import { type ActionDependencies } from '../action-context';
+import { type ActionContext, type ActionDependencies } from '../action-context';
 import { dataDirectory } from '../volume/volume';
+import { type InstanceAction } from '../next-action/action';
+import { terminateWalReceiver } from './server-waits';
 
 const mayCopySlots = (
   { values: { assignment } }: ActionDependencies<'state'>['state'],
@@ -36,7 +39,25 @@ export async function configureUpstream(
     copiesSlots,
   });
   archive.withhold(false);
-  state.set({ upstream, isDetached: false });
+  state.run.set({ isDetached: false });
+  state.set({ upstream });
+}
+
+/** Makes a running standby stream from `upstream`. */
+export async function followUpstream(
+  context: ActionContext,
+  { upstream, unreachableAddress }: Extract<InstanceAction, { kind: 'follow' }>,
+): Promise<void> {
+  const { environment, postgres, state } = context;
+  if (unreachableAddress !== undefined) state.set({ unreachableAddress });
+  const isChange = state.values.upstream !== null;
+  await configureUpstream(context, upstream);
+  // A reload alone does not stop a walreceiver that is between two timelines, which would then
+  // continue on its connection to the previous upstream.
+  const receivers = isChange ? await findWalReceivers(dataDirectory(environment.dataVolume)) : [];
+  await postgres.reload();
+  for (const pid of receivers) signalProcess(pid, 'SIGTERM');
+  postgres.run?.forgetStreamFailures();
 }
 
 /**
@@ -63,15 +84,15 @@ export async function detachFromUpstream(
   const copiesSlots = mayCopySlots(state, machine);
   const directory = dataDirectory(environment.dataVolume);
   const end = async (): Promise<void> => {
-    await postgres.endStream(signal);
+    await terminateWalReceiver(directory, signal);
     await postgres.refreshStatus();
   };
   // Wait for both operations even if one fails. An aborted action is retried immediately, and the
   // retry must not overlap with them.
   await allDone([writeUpstreamConfig(directory, null, machine, { copiesSlots }), end()]);
-  state.set({ isDetached: true });
+  state.run.set({ isDetached: true });
   await postgres.reload({ isReported: false });
-  postgres.forgetStreamFailures();
+  postgres.run?.forgetStreamFailures();
 }
 
 /** Like `Promise.all`, but rejects only after every promise has settled. */

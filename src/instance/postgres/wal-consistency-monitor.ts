@@ -32,7 +32,7 @@ import { type Worker } from '../workers/worker';
 export interface WalConsistencyMonitorOptions {
   readonly environment: Pick<InstanceEnvironment, 'dataVolume' | 'binDirectory'>;
   readonly secrets: Pick<ServerSecrets, 'replication'>;
-  readonly postgres: Pick<LocalPostgres, 'report' | 'setUpstreamForks'>;
+  readonly postgres: Pick<LocalPostgres, 'report' | 'run'>;
   readonly state: Pick<LocalState, 'values' | 'set'>;
   readonly log: Log;
 }
@@ -126,12 +126,13 @@ export class WalConsistencyMonitor implements Worker {
   }
 
   async #compare({ replayedLsn, timeline }: StandbyReport): Promise<void> {
-    const { environment, secrets, state, log } = this.#options;
+    const { environment, secrets, postgres, state, log } = this.#options;
+    const { run } = postgres;
     const { dataVolume, binDirectory } = environment;
     const { upstream, markers } = state.values;
     if (upstream === null || markers.strayLsn !== undefined) return;
     const upstreamContext = await loadUpstreamContext(upstream, secrets.replication);
-    this.#options.postgres.setUpstreamForks(upstreamContext.timelineInfo.history);
+    run?.observer.missedSwitch.setUpstreamForks(upstreamContext.timelineInfo.history);
     // A standby that replicates from the archive replays only complete, verified segments.
     if (upstream.slot === null) return;
     const directory = dataDirectory(dataVolume);
@@ -144,8 +145,8 @@ export class WalConsistencyMonitor implements Worker {
     const strayLsn =
       (await this.#strayAtStart(upstreamContext)) ??
       (await findWalMismatchBeforeLsn(replayedLsn, own, upstreamContext));
-    // The server may have been stopped or promoted during the comparison.
-    if (strayLsn === null || this.#options.postgres.report.state !== 'standby') return;
+    // The server may have been stopped, restarted or promoted during the comparison.
+    if (strayLsn === null || run !== postgres.run || postgres.report.state !== 'standby') return;
     log.warn('This standby has replayed WAL that its upstream never wrote', {
       upstream: upstream.server,
       strayLsn,

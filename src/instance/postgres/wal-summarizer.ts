@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
+import { signalProcess } from '../../adapters/postgres/processes';
 import { WAL_SUMMARIZER_STATE_SQL } from '../../adapters/postgres/sql';
 import { type Log } from '../../adapters/log';
 import { errorMessage } from '../../core/base/errors';
@@ -13,12 +14,13 @@ import {
   type WalSummarizerState,
 } from '../../core/postgres/summaries';
 import { type LocalPostgres } from './local-postgres';
+import { waitForSetting } from './server-waits';
 import { type Worker } from '../workers/worker';
 
 export interface WalSummarizerControllerOptions {
   readonly directory: string;
   readonly majorVersion: number;
-  readonly postgres: Pick<LocalPostgres, 'connection' | 'report' | 'reload' | 'waitForSetting'>;
+  readonly postgres: Pick<LocalPostgres, 'connection' | 'report' | 'reload'>;
   readonly log: Log;
 }
 
@@ -150,7 +152,7 @@ export class WalSummarizerController implements Worker {
     });
     await writeFileDurably(join(directory, WAL_SUMMARY_CONFIG_FILE), renderWalSummaryConfig(true));
     await postgres.reload();
-    await postgres.waitForSetting('summarize_wal', 'off');
+    await waitForSetting(postgres.connection, 'summarize_wal', 'off');
   }
 
   /** Re-enables summarization, even if an earlier instance manager disabled it. */
@@ -168,9 +170,5 @@ export class WalSummarizerController implements Worker {
 
 /** Wakes the summarizer with SIGHUP. The only side effect is a configuration reload. */
 function wake(pid: number | null): void {
-  try {
-    if (pid !== null) process.kill(pid, 'SIGHUP');
-  } catch {
-    // The summarizer has exited, so it cannot delay anything.
-  }
+  if (pid !== null) signalProcess(pid, 'SIGHUP');
 }

@@ -25,7 +25,8 @@ export interface WarmStandbyObserverOptions {
 export class WarmStandbyObserver {
   readonly #options: WarmStandbyObserverOptions;
   #report: StandbyReport | null = null;
-  #timer: NodeJS.Timeout | null = null;
+  #timer: NodeJS.Timeout | undefined;
+  #hasEnded = false;
 
   constructor(options: WarmStandbyObserverOptions) {
     this.#options = options;
@@ -41,13 +42,14 @@ export class WarmStandbyObserver {
 
   /** Polls once immediately, then continues in the background until `end` is called. */
   async begin(): Promise<void> {
+    if (this.#hasEnded) return;
     this.#timer = setInterval(() => void this.observe(), POLL_INTERVAL_MS);
     await this.observe();
   }
 
   end(): void {
-    if (this.#timer !== null) clearInterval(this.#timer);
-    this.#timer = null;
+    clearInterval(this.#timer);
+    this.#hasEnded = true;
     this.#report = null;
   }
 
@@ -57,7 +59,7 @@ export class WarmStandbyObserver {
       const control = await readStandbyControlData(directory, binDirectory);
       const { systemIdentifier, timeline, endLsn } = control;
       const { bavail, bsize } = await statfs(directory);
-      if (this.#timer === null) return;
+      if (this.#hasEnded) return;
       this.#report = {
         state: 'standby',
         isWarm: true,

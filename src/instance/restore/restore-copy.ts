@@ -264,7 +264,8 @@ async function recoverCopy(
   } catch (error) {
     if (!TARGET_NOT_REACHED.test(errorMessage(error))) throw error;
   }
-  if (TARGET_NOT_REACHED.test(postgres.exitLogMessages)) {
+  const logged = postgres.run?.messages.startupError ?? '';
+  if (TARGET_NOT_REACHED.test(logged)) {
     if (journal.isBehindAll === true) {
       const toEnd = {
         ...journal,
@@ -277,7 +278,7 @@ async function recoverCopy(
     }
     state.set({ unreachedRestoreId: journal.id });
   }
-  const message = `PostgreSQL exited while recovering the restored data: ${postgres.exitLogMessages}`;
+  const message = `PostgreSQL exited while recovering the restored data: ${logged}`;
   throw new OperatingError('transient', 'RecoveryEnded', message);
 }
 

@@ -145,7 +145,8 @@ function reportRoutes(
   const isClosedToClients = createClosureTracker();
   const isStale = createStalenessTracker();
   endpoints.setReportSource(() => {
-    const { assignment, settingsApplied } = state.values;
+    const { assignment } = state.values;
+    const { settingsApplied } = state.run.values;
     const isClosed = isClosedToClients(
       postgres.hasSeenReload ? settingsApplied : null,
       assignment?.settings,

@@ -32,6 +32,7 @@ export function assembleRuntime(
   );
   const probes = dependencies.probes.start(supervisor, {
     otherFindings: () => loads.findings(),
+    environment,
     state,
     postgres,
     machine,

@@ -16,7 +16,7 @@ import {
   DEFAULT_SHUTDOWN_TIMEOUTS,
   type FencingDeadlines,
 } from '../../../src/instance/postgres/stopping';
-import { type PostgresPort } from '../../../src/instance/ports';
+import { type PostgresPort } from '../../../src/instance/postgres/postgres-port';
 import { slotName } from '../../../src/core/base/names';
 import { type Reason } from '../../../src/core/base/reasons';
 import { type SimProcess } from '../kernel/process';

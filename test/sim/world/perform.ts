@@ -62,7 +62,7 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
   'take-over': takeOver,
   'get-ready': async ({ state }, { isRoleChangeImminent }) => {
     await pause(NOTE_MS);
-    state.set({ isPreparedForSwitchover: isRoleChangeImminent });
+    state.run.set({ isPreparedForSwitchover: isRoleChangeImminent });
   },
   'discard-data': async (performer, { holder }) => {
     const { model, postgres, state, volume, world } = performer;
@@ -124,7 +124,8 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
   inspect: async ({ postgres }) => await postgres.inspect(),
   follow: async ({ model, postgres, state }, { upstream }) => {
     if (model.data !== null) model.data.upstream = upstream;
-    state.set({ upstream, isDetached: false });
+    state.run.set({ isDetached: false });
+    state.set({ upstream });
     await postgres.reload();
   },
   'leave-upstream': async (performer, _, signal) => {
@@ -135,7 +136,7 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
     await postgres.reload();
     while (model.receiver?.isStreaming === true) await pause(2, undefined, { signal });
     await postgres.refreshStatus();
-    state.set({ isDetached: true });
+    state.run.set({ isDetached: true });
   },
   reconfigure: async (performer) => {
     await takes(performer, 5, 20);
@@ -145,12 +146,12 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
     await performer.postgres.reload();
     // The real instance manager reports the settings only together with `pending_restart`.
     await performer.postgres.refreshStatus();
-    performer.state.set({ settingsApplied: settings });
+    performer.state.run.set({ settingsApplied: settings });
   },
   'ensure-roles': async (performer) => {
     await takes(performer, 5, 20);
     const settings = performer.state.values.assignment?.settings ?? null;
-    performer.state.set({ rolesEnsured: settings });
+    performer.state.run.set({ rolesEnsured: settings });
   },
   'ensure-slots': async (performer, { slots }) => {
     await takes(performer, 2, 10);
@@ -180,7 +181,7 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
   'set-awaited': async ({ model, postgres, state }, { slots }) => {
     await postgres.reload();
     model.awaitedSlots = slots;
-    state.set({ synchronizedSlots: slots });
+    state.run.set({ synchronizedSlots: slots });
   },
   'drop-outdated-slots': notSubscribed,
   restart: async ({ postgres, state, world, model }, { requestId }) => {
@@ -225,7 +226,7 @@ async function setSync(
   await takes(performer, 2, 10);
   if (model.data !== null) model.data.sync = sync;
   await postgres.reload();
-  state.set({ syncApplied: renderSynchronousStandbyNames(sync) });
+  state.run.set({ syncApplied: renderSynchronousStandbyNames(sync) });
   await postgres.refreshStatus();
 }
 
@@ -236,19 +237,13 @@ async function start(performer: Performer, _: unknown, signal: AbortSignal): Pro
   const sync = task?.kind === 'primary' || task?.kind === 'standby' ? task.sync : null;
   if (task !== undefined && model.data !== null) model.data.sync = sync;
   const syncApplied = task === undefined ? null : renderSynchronousStandbyNames(sync);
-  state.set({
-    rolesEnsured: null,
-    settingsApplied: null,
-    syncApplied,
-    isDetached: false,
-    isPreparedForSwitchover: false,
-  });
+  state.beginRun({ syncApplied, synchronizedSlots: state.run.values.synchronizedSlots });
   state.recordRestart();
   if (assignment !== null && model.data !== null) {
     model.data.parameters = assignment.settings.parameters;
   }
   await postgres.start(signal);
-  if (assignment !== null) state.set({ settingsApplied: assignment.settings });
+  if (assignment !== null) state.run.set({ settingsApplied: assignment.settings });
 }
 
 /** Mirrors how `instance/perform` starts a standby. */

@@ -24,8 +24,9 @@ describe('the cause of a failed start', () => {
     expect(messages.startupError).to.equal(
       'could not bind IPv4 address: Address already in use; could not create any TCP/IP sockets',
     );
-    messages.clear();
-    expect(messages.startupError).to.equal('PostgreSQL exited without logging an error');
+    expect(new FailureLogCollector().startupError).to.equal(
+      'PostgreSQL exited without logging an error',
+    );
   });
 });
 

@@ -8,7 +8,7 @@ import {
   type Report,
 } from '../../../src/core/model/protocol';
 import { Instance } from '../../../src/instance/instance';
-import { type PostgresPort } from '../../../src/instance/ports';
+import { type PostgresPort } from '../../../src/instance/postgres/postgres-port';
 import { settingsWith } from '../../integration/support/assignments';
 import { stoppedReport } from '../../support/world';
 
@@ -77,7 +77,7 @@ describe('an instance', () => {
         perform: async ({ kind }, signal) => {
           begun.push({ kind, signal });
           await new Promise(setImmediate);
-          if (kind === 'leave-upstream') state.set({ isDetached: true });
+          if (kind === 'leave-upstream') state.run.set({ isDetached: true });
           else instance.terminate();
         },
       }),

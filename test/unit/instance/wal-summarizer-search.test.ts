@@ -12,6 +12,7 @@ import {
   WAL_SUMMARY_CONFIG_FILE,
 } from '../../../src/core/databases/settings';
 import { WalSummarizerController } from '../../../src/instance/postgres/wal-summarizer';
+import { CURRENT_SETTING_SQL } from '../../../src/adapters/postgres/sql';
 
 const STEPS = ['querying', 'reading its file', 'reloading', 'finished'] as const;
 type Step = (typeof STEPS)[number];
@@ -36,7 +37,8 @@ describe('re-enabling the WAL summarizer', () => {
     onStep = async () => await Promise.resolve();
     const postgres = {
       connection: {
-        query: async () => {
+        query: async (text: string) => {
+          if (text === CURRENT_SETTING_SQL) return [{ value: applyConfiguration() ? 'on' : 'off' }];
           const row = { isOn, pid: null, readLsn: null, walLsn: '0/3000000', timelines: 1 };
           await onStep('querying');
           setImmediate(() => void onStep('reading its file'));
@@ -44,7 +46,6 @@ describe('re-enabling the WAL summarizer', () => {
         },
       },
       reload: async () => await onStep('reloading'),
-      waitForSetting: async () => await Promise.resolve(applyConfiguration()),
     };
     controller = new WalSummarizerController({
       directory,
