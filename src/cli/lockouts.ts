@@ -15,7 +15,6 @@ import {
   listClientRules,
 } from '../core/reconcile/cluster-file/lockouts';
 import { type ClusterView } from '../core/model/situation';
-import { type SpecChangeImpact } from '../core/reconcile/cluster-file/change-impacts';
 import { type Spec } from '../core/model/spec/spec';
 import { loadCluster, readState } from './cluster';
 import { retryDuringElection } from './election';
@@ -28,14 +27,13 @@ export async function forecastLockouts(
   before: Spec,
   after: Spec,
   networks: readonly ObservedNetwork[],
-): Promise<readonly SpecChangeImpact[]> {
+): Promise<readonly string[]> {
   const { subnets = [] } = networks.find(({ name }) => name === CONTROL_NETWORK) ?? {};
-  const texts = [
+  return [
     ...subnets.flatMap((subnet) => describePsqlLockout(before, after, subnet) ?? []),
     ...(await describeRejectedSessions(ports, before, after)),
     ...(await describeEndOfBypass(ports, before, after)),
   ];
-  return texts.map((text) => ({ isFinal: false, text }));
 }
 
 async function describeRejectedSessions(

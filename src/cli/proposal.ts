@@ -4,10 +4,7 @@ import { describeSpecSource } from '../core/reconcile/history';
 import { checkSourceArchive, findLatestSource } from '../core/backups/restore/outdated-source';
 import { type ExistingCluster } from '../core/model/spec/existing-clusters';
 import { isSameSpec } from '../core/model/spec/compare';
-import {
-  listSpecChangeImpacts,
-  type SpecChangeImpact,
-} from '../core/reconcile/cluster-file/change-impacts';
+import { listSpecChangeImpacts } from '../core/reconcile/cluster-file/change-impacts';
 import { hasErrors, type ValidationFinding } from '../core/model/spec/findings';
 import { NO_CLUSTER_LABEL_VALUE, specRecordName } from '../core/base/names';
 import { type Spec, type SpecRecord } from '../core/model/spec/spec';
@@ -28,7 +25,7 @@ export interface SpecProposal {
   /** The generation of the stored spec, or null for a new cluster. */
   readonly before: number | null;
   readonly changes: readonly SpecChange[];
-  readonly consequences: readonly SpecChangeImpact[];
+  readonly consequences: readonly string[];
   /** The current spec, or null for a new cluster. */
   readonly present: Spec | null;
   /** The spec record as it would be stored. */
@@ -98,16 +95,13 @@ const CLOCK_SKEW_TOLERANCE_MS = 2000;
  * Warns if the stored spec was applied after the local cluster file was last saved, because the
  * file may be out of date.
  */
-function staleFileWarnings(
-  file: string,
-  { appliedAt, source }: SpecRecord,
-): readonly SpecChangeImpact[] {
+function staleFileWarnings(file: string, { appliedAt, source }: SpecRecord): readonly string[] {
   const saved = file === '-' ? undefined : statSync(file, { throwIfNoEntry: false })?.mtime;
   if (saved === undefined || saved.getTime() + CLOCK_SKEW_TOLERANCE_MS >= Date.parse(appliedAt)) {
     return [];
   }
   const text = `${file} is older than the current spec, which came from ${describeSpecSource(source)} at ${appliedAt}. Applying the file may revert that change. Update your copy of the file, or use --if-generation to specify the generation to replace`;
-  return [{ isFinal: false, text }];
+  return [text];
 }
 
 async function checkRestoreSource(
@@ -172,12 +166,11 @@ export function formatSpecChanges(
 
 /** Formats the consequences of a change, if there are any, preceded by a blank line. */
 export function formatSpecChangeImpacts(
-  consequences: readonly SpecChangeImpact[],
+  consequences: readonly string[],
   paint: TextStyler,
 ): readonly string[] {
-  const lines = consequences.map(({ isFinal, text }) => {
-    const title = isFinal ? paint('bad', 'cannot be undone:') : paint('warn', 'warning:');
-    return `  ${wrapText(`${title} ${text}`, 4).trimStart()}`;
-  });
+  const lines = consequences.map(
+    (text) => `  ${wrapText(`${paint('warn', 'warning:')} ${text}`, 4).trimStart()}`,
+  );
   return lines.length === 0 ? [] : ['', ...lines];
 }

@@ -101,7 +101,7 @@ async function planFile(ports: CliPorts, file: string): Promise<FilePlan | null>
   const deletions =
     proposal.present === null ? [] : forecastDeletions(proposal.present, known.view);
   const consequences = proposal.consequences.concat(
-    deletions.map((text) => ({ isFinal: false, text: `after ${RETENTION_DELAY_TEXT}, ${text}` })),
+    deletions.map((text) => `after ${RETENTION_DELAY_TEXT}, ${text}`),
   );
   return { proposal: { ...proposal, consequences }, known, plan, expected };
 }
@@ -135,7 +135,8 @@ function asJson({ proposal, known, plan, expected: expectations }: FilePlan) {
     generation: record.generation,
     outcome,
     changes,
-    consequences,
+    // No edit has an immediate effect that cannot be undone.
+    consequences: consequences.map((text) => ({ isFinal: false, text })),
     steps: plan.lines.map(({ rule, text }, index) => ({ number: index + 1, rule, text })),
     end: { steady: isSteady(plan), rule: plan.end.rule, because: plan.end.because },
     waitsFor: plan.end.findings.map(({ rule, because }) => ({ rule, because })),

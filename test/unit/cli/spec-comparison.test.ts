@@ -118,7 +118,7 @@ describe('spec comparison', () => {
 
   it('warns that a new shared-storage path does not move the data', () => {
     const at = (path: string) => ({ ...spec, sharedStorage: { path } });
-    expect(listSpecChangeImpacts(at('/a'), at('/b'))[0]?.text).to.include('does not move data');
+    expect(listSpecChangeImpacts(at('/a'), at('/b'))[0]).to.include('does not move data');
     expect(listSpecChangeImpacts(at('/a'), at('/a'))).to.deep.equal([]);
   });
 

@@ -13,18 +13,8 @@ import { effectiveOffSiteRetention } from '../../backups/retention/off-site';
 import { TIERS } from '../../backups/retention/tiers';
 import { publishesEndpointPorts, publishesServerPorts } from '../../model/spec/published-ports';
 
-export interface SpecChangeImpact {
-  /**
-   * Whether the change is irreversible, meaning that reapplying the old cluster file does not undo
-   * it.
-   */
-  readonly isFinal: boolean;
-  readonly text: string;
-}
-
-/** Lists the consequences of a spec change, starting with those that are irreversible. */
-export function listSpecChangeImpacts(before: Spec, after: Spec): readonly SpecChangeImpact[] {
-  const all = [
+export function listSpecChangeImpacts(before: Spec, after: Spec): readonly string[] {
+  return [
     ...retentionTightened('every archive', before.backup.retention, after.backup.retention),
     ...offSiteChanged(before, after),
     ...protectionReduced(before, after),
@@ -35,16 +25,13 @@ export function listSpecChangeImpacts(before: Spec, after: Spec): readonly SpecC
     ...before.servers.flatMap((server) => serverChanged(server, after)),
     ...before.servers.flatMap((server) => locationChanged(server, after)),
   ];
-  return [...all.filter(({ isFinal }) => isFinal), ...all.filter(({ isFinal }) => !isFinal)];
 }
-
-const reversibleConsequence = (text: string): SpecChangeImpact => ({ isFinal: false, text });
 
 function retentionTightened(
   place: string,
   before: OffSiteRetentionSpec,
   after: OffSiteRetentionSpec,
-): readonly SpecChangeImpact[] {
+): readonly string[] {
   const isTighter = (from: number | null, to: number | null): boolean =>
     to === null ? from !== null : from !== null && to < from;
   const isFirst =
@@ -57,16 +44,14 @@ function retentionTightened(
     );
   if (!isFirst && !isLess) return [];
   const text = `backups and WAL outside the new retention policy will be deleted from ${place} after ${RETENTION_DELAY_TEXT}, unless you revert this change (retained: ${describeRetentionRules(before)} → ${describeRetentionRules(after)})`;
-  return [reversibleConsequence(text)];
+  return [text];
 }
 
-function offSiteChanged(before: Spec, after: Spec): readonly SpecChangeImpact[] {
+function offSiteChanged(before: Spec, after: Spec): readonly string[] {
   if (before.archive.remote?.retention === undefined) return [];
   return isOffSiteLocationLeft(before.archive.remote, after.archive.remote)
     ? [
-        reversibleConsequence(
-          'backups that only the current off-site store has will stay there, and this cluster will no longer list, restore, expire or re-encrypt them, so keep their encryption key',
-        ),
+        'backups that only the current off-site store has will stay there, and this cluster will no longer list, restore, expire or re-encrypt them, so keep their encryption key',
       ]
     : retentionTightened(
         'the off-site store',
@@ -75,34 +60,24 @@ function offSiteChanged(before: Spec, after: Spec): readonly SpecChangeImpact[] 
       );
 }
 
-function protectionReduced(before: Spec, after: Spec): readonly SpecChangeImpact[] {
+function protectionReduced(before: Spec, after: Spec): readonly string[] {
   const isRequired = ({ replication }: Spec): boolean =>
     replication.synchronous?.durability === 'required';
   const becomesAsynchronous =
     before.replication.isAsynchronous !== true && after.replication.isAsynchronous === true;
   const hasAutomaticFailover = ({ failover }: Spec): boolean => failover.mode === 'automatic';
   return [
-    ...(becomesAsynchronous
-      ? [reversibleConsequence('after this change, a failover may lose acknowledged commits')]
-      : []),
+    ...(becomesAsynchronous ? ['after this change, a failover may lose acknowledged commits'] : []),
     ...(isRequired(before) && !isRequired(after) && !becomesAsynchronous
-      ? [
-          reversibleConsequence(
-            'after this change, commits have only one copy while no standby is available',
-          ),
-        ]
+      ? ['after this change, commits have only one copy while no standby is available']
       : []),
     ...(hasAutomaticFailover(before) && !hasAutomaticFailover(after)
-      ? [
-          reversibleConsequence(
-            `after this change, no standby will be promoted automatically if ${after.primary} fails`,
-          ),
-        ]
+      ? [`after this change, no standby will be promoted automatically if ${after.primary} fails`]
       : []),
   ];
 }
 
-function rolesRemoved(before: Spec, after: Spec): readonly SpecChangeImpact[] {
+function rolesRemoved(before: Spec, after: Spec): readonly string[] {
   const isRemoved = (role: string): boolean =>
     role !== after.postgres.owner && after.roles?.some(({ name }) => name === role) !== true;
   const describe = (role: string): string =>
@@ -117,82 +92,69 @@ function rolesRemoved(before: Spec, after: Spec): readonly SpecChangeImpact[] {
           `the former owner ${owner} can still log in. When it is no longer used, run: ALTER ROLE "${owner}" NOLOGIN`,
         ]
       : []),
-  ].map(reversibleConsequence);
+  ];
 }
 
 /** PostgreSQL 19 needs twice the value for the same number of locks. */
-function lockCapacityHalved(
-  { postgres: from }: Spec,
-  { postgres: to }: Spec,
-): readonly SpecChangeImpact[] {
+function lockCapacityHalved({ postgres: from }: Spec, { postgres: to }: Spec): readonly string[] {
   const name = 'max_locks_per_transaction';
   const needed = 2 * Number(from.parameters[name]);
   const isHalved = from.version < 19 && to.version >= 19 && Number(to.parameters[name]) < needed;
   const text = `PostgreSQL 19 holds half as many locks with the same ${name}; set it to ${needed} to keep the capacity`;
-  return isHalved ? [reversibleConsequence(text)] : [];
+  return isHalved ? [text] : [];
 }
 
-function portsChanged(before: Spec, after: Spec): readonly SpecChangeImpact[] {
+function portsChanged(before: Spec, after: Spec): readonly string[] {
   const published = (spec: Spec): readonly string[] => [
     ...(publishesServerPorts(spec) ? ["the servers' ports"] : []),
     ...[spec.endpoint?.port, spec.endpoint?.readOnlyPort].flatMap((port) =>
       port != null && publishesEndpointPorts(spec) ? `the endpoint's port ${port}` : [],
     ),
   ];
-  const only = (one: Spec, other: Spec, effect: string): readonly SpecChangeImpact[] => {
+  const only = (one: Spec, other: Spec, effect: string): readonly string[] => {
     const ports = published(one).filter((each) => !published(other).includes(each));
-    return ports.length === 0 ? [] : [reversibleConsequence(`${ports.join(' and ')} ${effect}`)];
+    return ports.length === 0 ? [] : [`${ports.join(' and ')} ${effect}`];
   };
   return [
     ...only(before, after, 'will close, which disconnects clients outside the Swarm'),
     ...only(after, before, 'will be published on every interface of the nodes'),
     ...(before.endpoint !== undefined && after.endpoint === undefined
-      ? [reversibleConsequence('the endpoint will be removed, which disconnects its clients')]
+      ? ['the endpoint will be removed, which disconnects its clients']
       : []),
   ];
 }
 
-function storageChanged(before: Spec, after: Spec): readonly SpecChangeImpact[] {
+function storageChanged(before: Spec, after: Spec): readonly string[] {
   const isChanged = listSpecDifferences(before, after).some(({ path }) =>
     path.startsWith('spec.sharedStorage.'),
   );
   if (!isChanged) return [];
   return [
-    reversibleConsequence(
-      'pgswarm does not move data on shared storage, so the new location must already contain the data. Note that Docker does not update the options of an existing volume',
-    ),
+    'pgswarm does not move data on shared storage, so the new location must already contain the data. Note that Docker does not update the options of an existing volume',
   ];
 }
 
 function locationChanged(
   { name, storage }: ServerSpec,
   { cluster, servers }: Spec,
-): readonly SpecChangeImpact[] {
+): readonly string[] {
   const now = servers.find((each) => each.name === name);
   if (now === undefined || changedVolumeKinds(storage, now.storage).length === 0) return [];
   return [
-    reversibleConsequence(
-      `existing files on ${name} are not moved automatically. To move the server while it is a standby, run: pgswarm reclone ${cluster} ${name}`,
-    ),
+    `existing files on ${name} are not moved automatically. To move the server while it is a standby, run: pgswarm reclone ${cluster} ${name}`,
   ];
 }
 
-function serverChanged(server: ServerSpec, after: Spec): readonly SpecChangeImpact[] {
+function serverChanged(server: ServerSpec, after: Spec): readonly string[] {
   const { servers } = after;
   const { name } = server;
   const volumes = serverVolumeSources({ ...after, servers: [server] }, name).join(' and ');
   const now = servers.find((each) => each.name === name);
   if (now === undefined) {
-    return [
-      reversibleConsequence(
-        `the volumes for ${name} will remain on its node until you remove them: ${volumes}`,
-      ),
-    ];
+    return [`the volumes for ${name} will remain on its node until you remove them: ${volumes}`];
   }
   if (JSON.stringify(now.node) === JSON.stringify(server.node)) return [];
   return [
-    reversibleConsequence(
-      `${name} keeps running where its data is. To move it while it is a standby, run: pgswarm reclone ${after.cluster} ${name}. Its volumes will remain on the old node`,
-    ),
+    `${name} keeps running where its data is. To move it while it is a standby, run: pgswarm reclone ${after.cluster} ${name}. Its volumes will remain on the old node`,
   ];
 }

@@ -5,11 +5,6 @@ import { spec } from '../../../support/world';
 
 const DAY_MS = 86_400_000;
 
-const texts = (before: Spec, after: Spec): readonly string[] =>
-  listSpecChangeImpacts(before, after).map(
-    ({ isFinal, text }) => `${isFinal ? 'final' : 'note'}: ${text}`,
-  );
-
 describe('the consequences of a spec change', () => {
   const retention: readonly {
     name: string;
@@ -39,65 +34,63 @@ describe('the consequences of a spec change', () => {
   for (const { name, from, to, isStricter } of retention) {
     it(`retention: ${name}`, () => {
       const of = (retention: RetentionSpec): Spec => spec({ backup: { retention, schedules: [] } });
-      expect(listSpecChangeImpacts(of(from), of(to)).map((each) => each.isFinal)).to.deep.equal(
-        isStricter ? [false] : [],
-      );
+      expect(listSpecChangeImpacts(of(from), of(to))).to.have.length(isStricter ? 1 : 0);
     });
   }
 
   it('a removed role is locked, unless it becomes the owner', () => {
     const role = { password: 'none', memberOf: [], connectionLimit: -1, settings: {} } as const;
     const before = spec({ roles: [{ ...role, name: 'shop' }] });
-    expect(texts(before, spec()).join()).to.match(
-      /^note: role shop will no longer be able to log in/,
+    expect(listSpecChangeImpacts(before, spec()).join()).to.match(
+      /^role shop will no longer be able to log in/,
     );
-    expect(texts(before, spec({ postgres: { ...before.postgres, owner: 'shop' } }))).to.deep.equal([
-      'note: the former owner app can still log in. When it is no longer used, run: ALTER ROLE "app" NOLOGIN',
+    expect(
+      listSpecChangeImpacts(before, spec({ postgres: { ...before.postgres, owner: 'shop' } })),
+    ).to.deep.equal([
+      'the former owner app can still log in. When it is no longer used, run: ALTER ROLE "app" NOLOGIN',
     ]);
   });
 
   it('a change of primary has none', () =>
-    expect(texts(spec(), spec({ primary: 'pg2' }))).to.deep.equal([]));
+    expect(listSpecChangeImpacts(spec(), spec({ primary: 'pg2' }))).to.deep.equal([]));
 
   it('disabling synchronous replication risks data loss', () => {
     const synchronous = { mode: 'any', number: 1, durability: 'required' } as const;
     const before = spec({ replication: { synchronous } });
-    expect(texts(before, spec())).to.deep.equal([
-      'note: after this change, a failover may lose acknowledged commits',
+    expect(listSpecChangeImpacts(before, spec())).to.deep.equal([
+      'after this change, a failover may lose acknowledged commits',
     ]);
-    expect(texts(spec(), before)).to.deep.equal([]);
+    expect(listSpecChangeImpacts(spec(), before)).to.deep.equal([]);
   });
 
   it('removing an endpoint or changing its port disconnects clients', () => {
     const endpoint = { port: 6432, readOnlyPort: null, pooling: 'session', clientsMax: 9 } as const;
     const closed =
-      "note: the endpoint's port 6432 will close, which disconnects clients outside the Swarm";
-    const opened =
-      "note: the endpoint's port 7000 will be published on every interface of the nodes";
+      "the endpoint's port 6432 will close, which disconnects clients outside the Swarm";
+    const opened = "the endpoint's port 7000 will be published on every interface of the nodes";
     const before = spec({ endpoint });
-    expect(texts(before, spec())).to.deep.equal([
+    expect(listSpecChangeImpacts(before, spec())).to.deep.equal([
       closed,
-      'note: the endpoint will be removed, which disconnects its clients',
+      'the endpoint will be removed, which disconnects its clients',
     ]);
-    expect(texts(before, spec({ endpoint: { ...endpoint, port: 7000 } }))).to.deep.equal([
-      closed,
-      opened,
-    ]);
-    expect(texts(before, spec({ endpoint: { ...endpoint, readOnlyPort: 7000 } }))).to.deep.equal([
-      opened,
-    ]);
+    expect(
+      listSpecChangeImpacts(before, spec({ endpoint: { ...endpoint, port: 7000 } })),
+    ).to.deep.equal([closed, opened]);
+    expect(
+      listSpecChangeImpacts(before, spec({ endpoint: { ...endpoint, readOnlyPort: 7000 } })),
+    ).to.deep.equal([opened]);
   });
 
   it('removing a server leaves its volumes', () => {
     const after = spec({ servers: spec().servers.slice(0, 1) });
-    expect(texts(spec(), after)).to.deep.equal([
-      'note: the volumes for pg2 will remain on its node until you remove them: pgswarm.orders.pg2.data and pgswarm.orders.pg2.archive',
+    expect(listSpecChangeImpacts(spec(), after)).to.deep.equal([
+      'the volumes for pg2 will remain on its node until you remove them: pgswarm.orders.pg2.data and pgswarm.orders.pg2.archive',
     ]);
   });
 
   it('moving a server leaves its data on the old node', () => {
     const servers = spec().servers.map((each) => ({ ...each, node: { hostname: 'n3' } }));
-    expect(texts(spec(), spec({ servers }))).to.have.length(2);
+    expect(listSpecChangeImpacts(spec(), spec({ servers }))).to.have.length(2);
   });
 });
 
@@ -112,9 +105,7 @@ describe('an upgrade to PostgreSQL 19', () => {
     });
 
   it('warns unless a declared lock capacity is doubled', () => {
-    expect(listSpecChangeImpacts(at(18, '256'), at(19, '256'))[0]?.text).to.include(
-      'set it to 512',
-    );
+    expect(listSpecChangeImpacts(at(18, '256'), at(19, '256'))[0]).to.include('set it to 512');
     expect(listSpecChangeImpacts(at(18, '256'), at(19, '512'))).to.deep.equal([]);
   });
 });
