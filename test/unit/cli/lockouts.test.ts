@@ -75,7 +75,7 @@ describe('the forecast of lockouts', () => {
     };
   }
   const forecast = async (after: Spec, clients: OperatorClient['clients']) =>
-    (await forecastLockouts(await portsWith(clients), spec(), after, [])).map(({ text }) => text);
+    await forecastLockouts(await portsWith(clients), spec(), after, []);
   const answer = () => Promise.resolve({ groups: [GROUP], unread: [] });
   const fail = () => Promise.reject(new Error('timeout'));
 
@@ -102,9 +102,7 @@ describe('the forecast of lockouts', () => {
     ];
     const forecastFor = async (range: string): Promise<readonly string[]> => {
       const after = withHba(`host all all ${range} scram-sha-256`);
-      return (await forecastLockouts(ports, withHba(ALLOW), after, networks)).map(
-        ({ text }) => text,
-      );
+      return await forecastLockouts(ports, withHba(ALLOW), after, networks);
     };
     expect(await forecastFor('192.168.0.0/24')).to.deep.equal([
       'postgres.hba will lock out pgswarm psql, unless you add --superuser, because it connects from 10.0.1.0/24',

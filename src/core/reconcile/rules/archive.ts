@@ -1,4 +1,5 @@
 /** Rules that monitor WAL archiving, the recovery window and the off-site copy. */
+import { nonEmpty } from '../../base/objects';
 import { archivePauseRemainingMs } from '../../backups/archive/pause';
 import { selectBestRecoveryWindow } from '../../backups/archive/window-report';
 import { type ArchiveFailure, type ArchiveReport } from '../../model/protocol';
@@ -61,10 +62,7 @@ export const archiveRules: readonly Rule[] = [
   rule<readonly string[]>({
     id: 'archive-pause-over',
     about: 'Resumes WAL archiving when a pause expires.',
-    when: (view) => {
-      const over = expiredPauses(view);
-      return over.length === 0 ? null : over;
-    },
+    when: (view) => nonEmpty(expiredPauses(view)),
     because: (servers) => `the archiving pause on ${servers.join(', ')} has expired`,
     steps: (servers, view) =>
       buildStateUpdateSteps(clearArchivePause(view.state, servers), {
@@ -140,10 +138,11 @@ function collectFromArchives<Found>(
   { servers }: ClusterView,
   find: (archive: ArchiveReport, server: string) => Found | null,
 ): readonly Found[] | null {
-  const found = servers.flatMap(({ name, report }) =>
-    report?.archive == null ? [] : (find(report.archive, name) ?? []),
+  return nonEmpty(
+    servers.flatMap(({ name, report }) =>
+      report?.archive == null ? [] : (find(report.archive, name) ?? []),
+    ),
   );
-  return found.length === 0 ? null : found;
 }
 
 const duration = (ms: number): string => formatDuration(Math.round(ms / 1000) * 1000);

@@ -3,6 +3,7 @@
  * If an image has a different library version, index scans can miss rows and unique indexes can
  * admit duplicates. PostgreSQL only logs a warning.
  */
+import { nonEmpty } from '../../base/objects';
 import { describeOutdatedColumns } from '../../migration/major-upgrade/recomputation';
 import { formatNameList, buildCollationRepairSql } from '../../postgres/contents';
 import { type CollationMismatch, type TruncatedNameList } from '../../postgres/types';
@@ -57,10 +58,7 @@ export const collationRules: readonly Rule[] = [
     id: 'collations-differ',
     about:
       'Indexes were built with a different collation library version than the image provides, so index scans may miss rows.',
-    when: (view) => {
-      const found = findMismatches(view);
-      return found.length === 0 ? null : found;
-    },
+    when: (view) => nonEmpty(findMismatches(view)),
     because: (found, view) => found.map((each) => describeMismatch(each, view)).join(' '),
     condition: { type: 'Collations', reason: 'CollationVersionsDiffer' },
   }),

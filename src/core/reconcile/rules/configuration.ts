@@ -3,6 +3,7 @@
  * themselves. Changes that need a restart or a new container are applied to one server at a time,
  * and the rollout stops if a server fails to start with them.
  */
+import { nonEmpty } from '../../base/objects';
 import { type ServerProblem } from '../../model/protocol';
 import {
   describeBlockedCommits,
@@ -333,10 +334,7 @@ export const configurationRules: readonly Rule[] = [
     id: 'settings-refused',
     about:
       'PostgreSQL rejected the settings in the spec. The servers keep their previous settings.',
-    when: (view) => {
-      const refusals = findRejections(view);
-      return refusals.length === 0 ? null : refusals;
-    },
+    when: (view) => nonEmpty(findRejections(view)),
     because: (refusals) =>
       refusals.map(({ server, problem }) => `${server}: ${problem.message}`).join('; '),
     condition: ([first]) => notApplied(first?.problem.reason ?? 'ParameterRefused'),

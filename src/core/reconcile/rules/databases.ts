@@ -1,4 +1,5 @@
 /** Rules that report on the declared roles, databases, publications and subscriptions. */
+import { nonEmpty } from '../../base/objects';
 import { PROTOCOL_0_2_0, PROTOCOL_0_3_0, type Report } from '../../model/protocol';
 import { quoteSqlIdentifier } from '../../databases/declared';
 import {
@@ -159,10 +160,7 @@ export const databaseRules: readonly Rule[] = [
   rule<readonly MissingDatabase[]>({
     id: 'databases-missing',
     about: 'A declared database was dropped, or the restored or imported data lacks it.',
-    when: (view) => {
-      const missing = listMissingDatabases(view);
-      return missing.length === 0 ? null : missing;
-    },
+    when: (view) => nonEmpty(listMissingDatabases(view)),
     because: (missing, { spec }) =>
       missing.map((each) => describeMissingDatabase(each, spec)).join('; '),
     condition: { type: 'DatabasesReady', reason: 'DatabaseNotFound' },

@@ -1,4 +1,5 @@
 /** Rules that report stalled or failing data disks. */
+import { nonEmpty } from '../../base/objects';
 import { findDiskFailoverBlocker } from '../../availability/failover/disk-failure';
 import { describeDiskFault, findDiskFault } from '../../swarm/servers/disk-health';
 import { type ServerView } from '../../model/situation';
@@ -24,10 +25,7 @@ export const diskHealthRules: readonly Rule[] = [
     id: 'data-disk-fault',
     about:
       "A server's data disk is hung or returning errors. The server cannot be promoted until the disk recovers.",
-    when: ({ servers }) => {
-      const found = servers.filter((server) => findDiskFault(server) !== null);
-      return found.length === 0 ? null : found;
-    },
+    when: ({ servers }) => nonEmpty(servers.filter((server) => findDiskFault(server) !== null)),
     because: (found) => found.map(describeDiskFault).join('; '),
     condition: (found) => ({
       type: 'DataVolume',

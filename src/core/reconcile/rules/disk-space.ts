@@ -1,4 +1,5 @@
 /** Rules that warn about low disk space and report how pgswarm has responded. */
+import { nonEmpty } from '../../base/objects';
 import { describeVolumeSpace } from '../../model/disk-space';
 import { type LogicalSlot } from '../../postgres/types';
 import { isSlotCreatedOnPrimary } from '../../availability/replication/subscribers';
@@ -56,10 +57,7 @@ export const diskSpaceRules: readonly Rule[] = [
     id: 'slot-left',
     about:
       'An inactive logical replication slot on a standby is retaining a large amount of WAL or blocking slot synchronization. The slot is usually left over from when the server was the primary.',
-    when: (view) => {
-      const found = findLeftoverSlots(view);
-      return found.length === 0 ? null : found;
-    },
+    when: (view) => nonEmpty(findLeftoverSlots(view)),
     because: (found) =>
       found
         .map(

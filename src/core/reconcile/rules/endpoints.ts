@@ -1,4 +1,5 @@
 /** Rules that manage endpoints, which give clients a stable address for the current primary. */
+import { nonEmpty } from '../../base/objects';
 import { hasStaleServerList, isInContact } from '../../swarm/endpoint/discovery';
 import { listEndpointStatuses } from '../../swarm/endpoint/health';
 import { type EndpointKind } from '../../model/types/endpoint';
@@ -54,8 +55,7 @@ const findService = (
 
 function missingServices(view: ClusterView): readonly DesiredService[] | null {
   const services = endpointsOf(view)?.services ?? [];
-  const missing = view.swarm === null ? [] : services.filter((each) => !findService(view, each));
-  return missing.length === 0 ? null : missing;
+  return nonEmpty(view.swarm === null ? [] : services.filter((each) => !findService(view, each)));
 }
 
 interface Drift {

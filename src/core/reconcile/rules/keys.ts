@@ -3,6 +3,7 @@
  * current ones. All servers then switch to the new keys together, and the old keys are removed when
  * the user finishes the rotation.
  */
+import { nonEmpty } from '../../base/objects';
 import { type ObservedSecret } from '../../model/observation';
 import { type ClusterView } from '../../model/situation';
 import { recordKeyRotation, completeKeyRotation } from '../transitions/credentials';
@@ -67,8 +68,7 @@ function findUnusedSecrets(view: ClusterView): readonly ObservedSecret[] | null 
     return null;
   }
   const used = JSON.stringify(swarm.services.map(({ spec }) => spec));
-  const left = former.filter(({ name }) => !used.includes(`"${name}"`));
-  return left.length === 0 ? null : left;
+  return nonEmpty(former.filter(({ name }) => !used.includes(`"${name}"`)));
 }
 
 export const keyRotationRules: readonly Rule[] = [

@@ -3,6 +3,7 @@
  * the previous one is healthy again, so a setting that prevents startup takes down one standby
  * rather than the cluster.
  */
+import { nonEmpty } from '../../base/objects';
 import { describeCorruption } from '../../databases/activity/corruption';
 import { hasRestartedInSwitchover } from '../../availability/restarts/rollout';
 import { isReceivingWal } from '../../availability/replication/cascade';
@@ -136,10 +137,8 @@ export const maintenanceRules: readonly Rule[] = [
   rule<readonly ServerView[]>({
     id: 'fenced-server',
     about: 'A user has fenced a standby.',
-    when: (view) => {
-      const fenced = view.servers.filter((each) => each !== view.primary && isFenced(view, each));
-      return fenced.length === 0 ? null : fenced;
-    },
+    when: (view) =>
+      nonEmpty(view.servers.filter((each) => each !== view.primary && isFenced(view, each))),
     because: (fenced, { spec }) =>
       fenced
         .map(

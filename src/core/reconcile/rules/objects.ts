@@ -3,6 +3,7 @@
  * server. They create missing objects, revert manual edits and remove obsolete objects. They never
  * modify volumes, so a recreated service reuses the existing data.
  */
+import { nonEmpty } from '../../base/objects';
 import { type DesiredService, type ReconcileStep } from '../../model/steps';
 import { buildDesiredNetwork, buildNetworkOptions } from '../../swarm/services/desired';
 import { type ObservedNetwork, type ObservedService } from '../../model/observation';
@@ -284,10 +285,11 @@ export const swarmObjectRules: readonly Rule[] = [
       // A new server would have to be restarted as soon as the subnet is known.
       const isNew = view.state.systemIdentifier === null;
       if (isNew && findUnallocatedProxyNetwork(view) !== null) return null;
-      const missing = (view.desired?.services ?? []).filter(({ server }) =>
-        view.servers.some((each) => each.name === server && needsNewService(each, view)),
+      return nonEmpty(
+        (view.desired?.services ?? []).filter(({ server }) =>
+          view.servers.some((each) => each.name === server && needsNewService(each, view)),
+        ),
       );
-      return missing.length === 0 ? null : missing;
     },
     because: (missing) =>
       `${missing.map(({ server }) => server).join(' and ')} ${pluralize(missing.length, 'has', 'have')} no service`,

@@ -1,4 +1,5 @@
 /** Rules that record and change the locations of the servers' volumes. */
+import { nonEmpty } from '../../base/objects';
 import { describeUnresponsiveServer } from '../../swarm/servers/unresponsive';
 import { type ClusterView, type ServerView } from '../../model/situation';
 import { serverDataLocation } from '../../model/spec/volumes';
@@ -154,10 +155,7 @@ export const storageRules: readonly Rule[] = [
     id: 'storage-differs',
     about:
       "The declared location of an existing server's volume has changed. The server continues to use the old volume until the server is recloned.",
-    when: (view) => {
-      const changes = listChanges(view).filter(({ server }) => !isNewServer(server, view));
-      return changes.length === 0 ? null : changes;
-    },
+    when: (view) => nonEmpty(listChanges(view).filter(({ server }) => !isNewServer(server, view))),
     because: (changes, view) =>
       changes.map((each) => describeRequiredReclone(each, view)).join('; '),
     condition: { type: 'UpToDate', reason: 'RecloneRequired' },
@@ -175,10 +173,7 @@ export const storageRules: readonly Rule[] = [
   rule<readonly ServerView[]>({
     id: 'archive-disk-missing',
     about: 'A server runs without its archive, because the disk was not mounted when it started.',
-    when: ({ servers }) => {
-      const found = servers.filter((each) => hasPlaceholder(each, 'archive'));
-      return found.length === 0 ? null : found;
-    },
+    when: ({ servers }) => nonEmpty(servers.filter((each) => hasPlaceholder(each, 'archive'))),
     because: (servers, view) => servers.map((each) => describeMissingDisk(each, view)).join('; '),
     condition: { type: 'ArchiveVolume', reason: 'DiskMissing' },
   }),
