@@ -1,4 +1,13 @@
-/** The deliberate differences from the previous release. */
+/**
+ * The deliberate differences from the previous release.
+ *
+ * These inputs are now refused. The recorded contract has none of them, so they need no pattern:
+ *
+ * - Files and secrets that are not UTF-8, including cluster files in UTF-16.
+ * - An off-site secret with a misspelled name or with several profiles.
+ * - For `load`: handwritten scripts, data-only dumps, psql commands that pg_dump does not write, and
+ *   dumps that were re-encoded.
+ */
 const RETIRED = [
   // These defaults changed for new clusters. `specsRead` shows that existing clusters keep theirs.
   /^spec\.(network\.publishPorts|endpoint\.pooling|tls\.mode|backup\.retention) was .* by default/,

@@ -11,6 +11,7 @@ import { zip } from '../support/zip';
 import { FileLoader } from './support/file-loader';
 import { type ImportSource } from './support/import-source';
 import { findBinDirectory, runAs } from './support/instance-process';
+import { asDump } from '../support/as-dump';
 
 const ODD = `Öd'd "db"`;
 const SHOP = `
@@ -82,11 +83,13 @@ describe('loading a file', function () {
   });
 
   it('refuses a used database before it runs the script', async () => {
-    for (const start of ['', 'create database app;\n\\connect app\n', '\\connect app\n']) {
-      const file = dump(`printf %s '${start}create table t as select 1 / 0;'`);
+    for (const start of ['', 'create database app;\n\\connect app\n']) {
+      const file = asDump(`${start}create table t as select 1 / 0;`);
       expect(await load(file, { replace: false }), start).to.include('use --replace');
     }
-    const elsewhere = dump("printf %s '\\connect side\ncreate table t as select 1 / 0;'");
+    const elsewhere = asDump(
+      'create database side;\n\\connect side\ncreate table t as select 1 / 0;',
+    );
     expect(await load(elsewhere, { replace: false })).to.include('division by zero');
   });
 
@@ -98,6 +101,12 @@ describe('loading a file', function () {
       ...{
         gzip: gzipSync(sql),
         windows,
+        commented: Buffer.concat([Buffer.from('-- nightly\r\n'), windows]),
+        verbose: dump(
+          'pg_dump --verbose --disable-triggers --use-set-session-authorization shop 2> /dev/null',
+        ),
+        converted: dump('pg_dump -Fc shop | pg_restore --single-transaction -f -'),
+        encoded: dump('pg_dump -E WIN1252 shop'),
         inserts: dump('pg_dump --inserts --clean --if-exists shop'),
       },
       ...{
@@ -128,18 +137,66 @@ describe('loading a file', function () {
     }
   });
 
-  it('refuses a dump with a byte order mark, but loads a script that has one', async () => {
-    const marked = `\ufeff${dump('pg_dump shop').toString()}`;
-    const utf16 = Buffer.from(marked, 'utf16le');
-    for (const file of [Buffer.from(marked), utf16, Buffer.from(utf16).swap16(), gzipSync(utf16)]) {
-      expect(await load(file)).to.include('byte order mark');
+  it('refuses a dump that was re-encoded', async () => {
+    const sql = dump('pg_dump shop').toString();
+    const utf16 = Buffer.from(`\ufeff${sql}`, 'utf16le');
+    const files = {
+      marked: Buffer.from(`\ufeff${sql}`),
+      utf16,
+      bigEndian: Buffer.from(utf16).swap16(),
+      unmarked: utf16.subarray(2),
+      compressed: gzipSync(utf16),
+      powerShell7: Buffer.from(sql.replaceAll('ü', '├╝').replaceAll('\n', '\r\n')),
+    };
+    for (const [name, file] of Object.entries(files)) {
+      expect(await load(file, { keepsOwners: false }), name).to.include('has re-encoded it');
     }
-    expect(await load(Buffer.from("\ufeffcreate table t as select 'Müller' v;"))).to.equal('app');
-    expect(await target.sql('table t', 'app')).to.equal('Müller');
+    expect(await target.sql(CONTENTS, 'app')).to.equal(expected);
+  });
+
+  it('refuses anything but a complete dump', async () => {
+    const before = await globals();
+    const sql = dump('pg_dump shop').toString();
+    const dataOnly = [
+      '',
+      '--inserts',
+      '--disable-triggers',
+      '--create',
+      '-Fc',
+      '-Ft',
+      '-t orders_id_seq',
+      '-Fc -t orders_id_seq',
+    ];
+    const cases: readonly (readonly [Buffer, string])[] = [
+      [Buffer.from('create table t ();'), 'not the output of pg_dump'],
+      [Buffer.from('\ufeffcreate table t ();'), 'not the output of pg_dump'],
+      [Buffer.from(`begin;\n${sql}`), 'SQL before or after the dump'],
+      [Buffer.from(`${sql}delete from public.orders;\n`), 'SQL before or after the dump'],
+      [asDump('\\connect app\ndrop table orders;'), 'without creating it'],
+      [dump('pg_dumpall --data-only'), 'data without the schema'],
+      ...dataOnly.map(
+        (options) =>
+          [dump(`pg_dump --data-only ${options} shop`), 'data without the schema'] as const,
+      ),
+      ...[
+        '\\set ON_ERROR_STOP off',
+        '\\c app',
+        '\\connect :name',
+        '\\connect app admin',
+        '\\restrict a \\c app',
+        "select 'select 1'\\gexec",
+      ].map(
+        (command) => [asDump(`${command}\ndrop table orders;`), 'pg_dump does not write'] as const,
+      ),
+    ];
+    for (const [index, [file, message]] of cases.entries()) {
+      expect(await load(file, { keepsOwners: false }), `case ${index}`).to.include(message);
+    }
+    expect([await globals(), await target.sql(CONTENTS, 'app')]).to.deep.equal([before, expected]);
   });
 
   it('omits the contents of template1 only if the loss is accepted', async () => {
-    const file = Buffer.from(
+    const file = asDump(
       'create table t as select 1;\n\\connect template1\ncreate table u as select 2;',
     );
     expect(await load(file)).to.include('contents in template1');
@@ -152,7 +209,7 @@ describe('loading a file', function () {
       target.sql(`select name from (${MARKED_ROLES_SQL}) m`);
     const seen: string[] = [];
     const beforeSwap = async (): Promise<void> => void seen.push(await listMarked());
-    const file = Buffer.from(
+    const file = asDump(
       'create table t (); create user "Né w" createrole; set role "Né w"; create role unmarked;',
     );
     expect(await load(file, { database: 'marks', beforeSwap })).to.equal('marks');
@@ -193,7 +250,7 @@ describe('loading a file', function () {
     }
     const files = {
       empty: Buffer.alloc(0),
-      'in a transaction': Buffer.from('create table t (n int); begin; insert into t values (1);'),
+      'in a transaction': asDump('create table t (n int); begin; insert into t values (1);'),
       'after a row': upTo(sql, '2999\t'),
       'after a statement': upTo(sql, 'ALTER TABLE ONLY'),
       'between two databases': upTo(all, '-- Database "shop"'),
@@ -205,64 +262,41 @@ describe('loading a file', function () {
     };
     for (const [name, file] of Object.entries(files)) {
       expect(await load(file, { keepsOwners: false }), name).to.match(
-        /truncated|no SQL statement|Unexpected EOF|unexpected end of file|could not (read|close|uncompress|find)/,
+        /truncated|it is empty|Unexpected EOF|unexpected end of file|could not (read|close|uncompress|find)/,
       );
       expect(await globals(), name).to.equal(before);
     }
     expect(await target.sql('table precious', 'app')).to.equal('1');
   });
 
-  it('does not let psql commands hide an error or leave the temporary database', async () => {
-    const ignoring = '\\set ON_ERROR_STOP off\ncreate table t (n int);\nselect 1 / 0;\n';
-    expect(await load(Buffer.from(ignoring))).to.include('division by zero');
-    const escaping = '\\set x 1 \\connect app\ndrop table precious;\n';
-    expect(await load(Buffer.from(escaping))).to.include('a second command');
-    expect(await target.sql('table precious', 'app')).to.equal('1');
-  });
-
   it("refuses a dump of an import's copy from before the cutover, but not of its source", async () => {
     const schema = 'create schema pgswarm_import_shop_0123456789;\ncreate table copied (n int);\n';
-    expect(await load(Buffer.from(schema))).to.include("before an import's cutover");
+    expect(await load(asDump(schema))).to.include("before an import's cutover");
     expect(await target.sql('table precious', 'app')).to.equal('1');
     const source = `${schema}create publication pgswarm_import_shop_0123456789;\ncreate table precious as select 1 as n;\n`;
-    expect(await load(Buffer.from(source))).to.equal('app');
+    expect(await load(asDump(source))).to.equal('app');
   });
 
-  it('refuses a psql command inside a statement', async () => {
-    const script = "select 'select 1'\\gexec\n\\c app\ndrop table precious;\n";
-    expect(await load(Buffer.from(script), { replace: false })).to.include(
-      'the psql command \\gexec inside a statement',
+  it('lets psql refuse the commands that only psql can see', async () => {
+    const script =
+      "select set_config('standard_conforming_strings', 'off', false);\nselect 'a\\'';\n\\c app\ndrop table precious; -- ';\n";
+    expect(await load(asDump(script), { replace: false })).to.match(
+      // PostgreSQL 19 refuses the setting itself.
+      /are restricted|non-standard string literals/,
     );
     expect(await target.sql('table precious', 'app')).to.equal('1');
   });
 
-  it('lets psql refuse the commands that only psql can see', async () => {
-    for (const script of [
-      "\\set leave '\\\\connect app'\n:leave\ndrop table precious;\n",
-      "select set_config('standard_conforming_strings', 'off', false);\nselect 'a\\'';\n\\c app\ndrop table precious; -- ';\n",
-    ]) {
-      expect(await load(Buffer.from(script), { replace: false })).to.match(
-        // PostgreSQL 19 refuses the setting itself.
-        /are restricted|non-standard string literals/,
-      );
-      expect(await target.sql('table precious', 'app')).to.equal('1');
-    }
-  });
-
-  it('runs the accepted psql commands, with and without restricted mode', async () => {
+  it('works with a psql that has no restricted mode', async () => {
     const olderPsql: ClientRunner = async (command) => {
       const input = await text(command.input);
       if (/\\(un)?restrict/.test(command.script + input)) throw new Error('invalid command');
       const result = await runner({ ...command, input: Readable.from([input]) });
       return { ...result, stdout: result.stdout.replaceAll(/^.*restrict.*$/gm, '') };
     };
-    for (const [n, each] of [runner, olderPsql].entries()) {
-      const script = `\\restrict a\n\\set n ${n}\n\\echo a\ncreate table t as select :n;\n\\unrestrict a\n`;
-      expect(await load(Buffer.from(script), { runner: each, database: 'other' })).to.equal(
-        'other',
-      );
-      expect(await target.sql('table t', 'other')).to.equal(String(n));
-    }
+    const file = asDump('\\restrict a\ncreate table t as select 1;\n\\unrestrict a');
+    expect(await load(file, { runner: olderPsql, database: 'other' })).to.equal('other');
+    expect(await target.sql('table t', 'other')).to.equal('1');
     await target.sql('drop database other');
   });
 
@@ -308,18 +342,10 @@ describe('loading a file', function () {
       const result = await runner({ ...command, input: Readable.from([sql]) });
       return /rename to/.test(sql) ? { code: 2, stdout: '', stderr: 'connection lost' } : result;
     };
-    const message = await load(Buffer.from('create table t (n int);'), { runner: losesResult });
+    const message = await load(asDump('create table t (n int);'), { runner: losesResult });
     const [kept = ''] = /pgswarm_load_previous\w+/.exec(message) ?? [];
     expect(await target.sql('table precious', kept)).to.equal('1');
     await target.sql(`drop database ${kept}`);
-  });
-
-  it('keeps the settings of a database that the file only connects to', async () => {
-    await target.sql("alter database app set work_mem = '5MB'");
-    expect(await load(Buffer.from('\\connect "app";\ncreate table u (n int);\n'))).to.equal('app');
-    expect(await target.sql("select current_setting('work_mem'), count(*) from u", 'app')).to.equal(
-      '5MB|0',
-    );
   });
 
   it('loads all databases and the new roles from pg_dumpall', async () => {

@@ -10,8 +10,9 @@ import {
   UNQUALIFIED_RESULT,
   UNQUALIFIED_SCHEMA,
 } from './support/unqualified-names';
-import { CLOSED_DATABASES_SQL } from '../../src/core/databases/dump-file/closing';
+import { buildReopenSql, CLOSED_DATABASES_SQL } from '../../src/core/databases/dump-file/closing';
 import { selectPreviousDatabases } from '../../src/core/databases/dump-file/previous';
+import { asDump } from '../support/as-dump';
 
 const ORDER = "select string_agg(name, ' ' order by name) from fruit";
 const ROWS = "select count(*), md5(string_agg(n::text || note, '' order by n)) from item";
@@ -142,6 +143,7 @@ describe('a loaded database', function () {
 
   for (const [options, order, note] of [
     ["ENCODING = 'UTF8' LOCALE = 'C'", 'Banana apple', ''],
+    ['OWNER = staff', 'Banana apple', 'records no sort order'],
     ["ENCODING = 'LATIN1' OWNER = staff", 'Banana apple', ''],
     [
       "ENCODING = 'UTF8' LC_COLLATE = 'de_XX.utf8' LC_CTYPE = 'de_XX.utf8'",
@@ -153,7 +155,7 @@ describe('a loaded database', function () {
     it(`is created from an old or foreign dump with ${options}`, async () => {
       const script = `CREATE DATABASE old WITH TEMPLATE = template0 ${options};\n\\connect old
         create table fruit as select unnest(array['apple', 'Banana']) as name;`;
-      expect(await loader.load(Buffer.from(script))).to.equal('old');
+      expect(await loader.load(asDump(script))).to.equal('old');
       expect(await sql(ORDER, 'old')).to.equal(order);
       expect(notes()).to.include(note);
       expect(
@@ -168,30 +170,13 @@ describe('a loaded database', function () {
   it('accepts a privilege on a function whose arguments have changed', async () => {
     const script = `create extension pg_stat_statements; create table t ();
       GRANT ALL ON FUNCTION public.pg_stat_statements_reset(userid oid) TO staff;`;
-    expect(await loader.load(Buffer.from(script), { database: 'changed' })).to.equal('changed');
+    expect(await loader.load(asDump(script), { database: 'changed' })).to.equal('changed');
     expect(
       await sql(
         "select has_function_privilege('staff', 'pg_stat_statements_reset'::regproc, 'execute')",
         'changed',
       ),
     ).to.equal('t');
-  });
-
-  it('receives a dump that has only data', async () => {
-    const expected = await loader.source.sql(ROWS, 'shop');
-    await sql(`create function stamp() returns trigger language plpgsql as 'begin new.note = 0; return new; end';
-      create trigger stamp before insert on item for each row execute function stamp();
-      create trigger unused before insert on item for each row execute function stamp();
-      alter table item disable trigger unused`);
-    for (const options of ['', '--inserts', '-Fc', '--disable-triggers']) {
-      const file = loader.dump(`pg_dump --data-only -t item ${options} shop`);
-      expect(await loader.load(file, { database: 'missing' })).to.include('load the schema first');
-      await sql('truncate item');
-      expect(await loader.load(file)).to.equal('app');
-      expect([await sql(ROWS), await sql(ORDER)]).to.deep.equal([expected, 'apple Banana cherry']);
-      const states = "select string_agg(tgenabled::text, '' order by tgname) from pg_trigger";
-      expect(await sql(`${states} where tgname in ('stamp', 'unused')`)).to.equal('OD');
-    }
   });
 
   it('keeps its rows whatever a dump without a schema selects', async () => {
@@ -216,93 +201,9 @@ describe('a loaded database', function () {
     }
   });
 
-  it('has the rows of the source after separate loads of its schema and data', async () => {
-    const database = 'separate';
-    await loader.source.sql(`create database ${database}`);
-    const hasNotNull = Number(await loader.source.sql('show server_version_num')) >= 180_000;
-    await loader.source.sql(
-      `create domain code as int; create table item (n code); create table audit (n int);
-       create rule audited as on insert to item do also insert into audit values (new.n);
-       insert into item values (0), (null)`,
-      database,
-    );
-    const rows = 'select array(table item), array(table audit)';
-    for (const change of [
-      'select',
-      'alter domain code add check (value > 0) not valid',
-      ...(hasNotNull ? ['alter table item add not null n not valid'] : []),
-    ]) {
-      await loader.source.sql(change, database);
-      for (const part of ['--schema-only', '--data-only --inserts']) {
-        const file = loader.dump(`pg_dump ${part} ${database}`);
-        expect(await loader.load(file, { database }), change).to.equal(database);
-      }
-      expect(await sql(rows, database), change).to.equal(await loader.source.sql(rows, database));
-    }
-    expect(await sql('insert into item values (1); select max(n) from audit', database)).to.equal(
-      '1',
-    );
-    expect(await sql('select 0::code', database).catch(String)).to.include('violates check');
-  });
-
-  it('loses only the owners of a handwritten script', async () => {
-    const script = `create table t as select 1 as owner; alter table t rename column owner to owner_id;
-      alter table t add n int default 2, owner to absent; alter table t owner to absent;`;
-    const options = { database: 'renamed', keepsOwners: false };
-    expect(await loader.load(Buffer.from(script), options)).to.equal('renamed');
-    expect(await sql('select owner_id, n from t', 'renamed')).to.equal('1|2');
-  });
-
-  it('is not emptied by a handwritten \\connect', async () => {
-    for (const argument of [
-      'named',
-      'named admin',
-      'named admin localhost',
-      "'named'",
-      'named ;',
-      ':name',
-      ':"name" :user',
-      '"dbname=named user=admin"',
-      'postgresql://admin@localhost:5432/named',
-    ]) {
-      const script = `\\set name named\ncreate database named;\n\\c ${argument}\ncreate table t as select 1;`;
-      expect(await loader.load(Buffer.from(script)), argument).to.equal('named');
-      expect(await sql('table t', 'named'), argument).to.equal('1');
-    }
-  });
-
-  it('is not emptied by a \\connect whose database is unknown', async () => {
-    await loader.load(Buffer.from('create table t as select 1;'), { database: 'unknown' });
-    for (const isDatabaseChosen of [false, true]) {
-      for (const argument of [':unset', 'un:part', ':joined', '"host=localhost"']) {
-        const script = `\\set part known\n\\set joined un :part\ncreate database unknown;\n\\c ${argument}\ncreate table t as select 2;`;
-        const options = { database: 'unknown', isDatabaseChosen };
-        expect(await loader.load(Buffer.from(script), options), argument).to.include('supported');
-        expect(await sql('table t', 'unknown'), argument).to.equal('1');
-      }
-    }
-  });
-
-  for (const argument of [
-    '- admin',
-    'shop admin',
-    '"my shop" "an admin";',
-    "'shop'",
-    'shop - localhost 5432',
-    ':unset',
-  ]) {
-    it(`has the chosen name and all rows after \\connect ${argument}`, async () => {
-      const connect = `\\connect ${argument}\n`;
-      const script = `${connect}create table t as select 1;\n${connect}insert into t values (2);`;
-      const options = { database: 'chosen', isDatabaseChosen: true };
-      expect(await loader.load(Buffer.from(script), options)).to.equal('chosen');
-      expect(await sql('select array(table t)', 'chosen')).to.equal('{1,2}');
-    });
-  }
-
   it('keeps a name that ends in byte 0xA0 after \\connect', async () => {
-    const script = 'create database città;\n\\c città\r\n\\c - admin\ncreate table t as select 1;';
-    expect(await loader.load(Buffer.from(script))).to.equal('città');
+    const script = 'create database città;\n\\connect città\ncreate table t as select 1;';
+    expect(await loader.load(asDump(script))).to.equal('città');
     expect(await sql('table t', 'città')).to.equal('1');
   });
 
@@ -323,104 +224,12 @@ describe('a loaded database', function () {
     }
   });
 
-  describe('that receives only data', () => {
-    const DATA = Buffer.from('insert into public.added values (1);');
-    const write = (): Promise<string> =>
-      sql('insert into added values (2) returning n', 'busy').catch(String);
-    const rows = (): Promise<string> =>
-      sql("select string_agg(n::text, ' ' order by n) from added", 'busy');
-    const load = (beforeSwap: () => Promise<void>, file = DATA): Promise<string> =>
-      loader.load(file, { database: 'busy', beforeSwap });
-
-    before(async () => {
-      await sql('create database busy');
-      await sql('create table added (n int)', 'busy');
-    });
-    beforeEach(async () => await sql('truncate added', 'busy'));
-    afterEach(async () => expect(await sql(CLOSED_DATABASES_SQL)).to.equal(''));
-
-    it('acknowledges no write that its copy would lack', async () => {
-      const result = await load(async () => {
-        expect(await write()).to.include('not currently accepting connections');
-      });
-      expect([result, await rows()]).to.eql(['busy', '1']);
-      await undoLoad([(await listPreviousDatabases(loader.runner)).at(-1)!], loader.options);
-      expect(await rows()).to.equal('');
-    });
-
-    for (const format of ['plain', 'custom']) {
-      it(`keeps its sequences ahead, and checks circular keys at the end: ${format}`, async () => {
-        const database = `circular_${format}`;
-        const schema = `create table a (id serial primary key, b int); create sequence down increment -1;
-          create table b (id serial primary key, a int references a); create sequence behind;
-          alter table a add constraint loop foreign key (b) references b; comment on constraint loop on a is 'it''s'`;
-        for (const server of [loader.source, loader.target]) {
-          await server.sql(`create database ${database}`);
-          await server.sql(schema, database);
-        }
-        const values = "select nextval('a_id_seq'), nextval('down'), nextval('behind')";
-        await loader.source.sql(
-          `insert into a default values; insert into b (a) values (1); update a set b = 1;
-           select nextval('down'), setval('behind', 70)`,
-          database,
-        );
-        await sql(
-          `insert into a values (setval('a_id_seq', 50)); alter sequence down restart -10; select nextval('behind')`,
-          database,
-        );
-        const dump = (options = ''): Buffer =>
-          loader.dump(`pg_dump -a --format=${format} ${options} ${database} 2> /dev/null`);
-        expect(await loader.load(dump('-t a'), { database })).to.include(
-          'violates foreign key constraint "loop"',
-        );
-        expect(await loader.load(dump(), { database })).to.equal(database);
-        expect(await sql(values, database)).to.equal('51|-10|71');
-        expect(await sql("select string_agg(a::text, ' ' order by id) from a", database)).to.equal(
-          '(1,1) (50,)',
-        );
-        const key =
-          "select convalidated, obj_description(oid) from pg_constraint where conname = 'loop'";
-        expect(await sql(key, database)).to.equal("t|it's");
-      });
-    }
-
-    it('accepts rows that violate NOT VALID constraints, and populates materialized views', async () => {
-      await loader.source.sql('create database unchecked');
-      await loader.source.sql(
-        `create table parent (id int primary key); create table item (n int); create table part () inherits (item);
-         insert into item values (-1), (2); insert into part values (-3);
-         alter table item add check (n > 0) not valid, add foreign key (n) references parent not valid;
-         create materialized view total as select sum(n) from item;
-         create materialized view doubled as select 2 * sum as twice from total`,
-        'unchecked',
-      );
-      const database = 'unchecked';
-      for (const part of ['--schema-only', '--data-only']) {
-        const file = loader.dump(`pg_dump ${part} unchecked`);
-        expect(await loader.load(file, { database })).to.equal(database);
-      }
-      const state = `select (select twice from doubled), string_agg(conrelid::regclass || ' ' || conname, ', '
-        order by conrelid::regclass::text, conname) from pg_constraint where not convalidated`;
-      expect(await sql(state, database)).to.equal(
-        '-4|item item_n_check, item item_n_fkey, part item_n_check',
-      );
-    });
-
-    it('is opened again after an error', async () => {
-      const wrong = Buffer.from('insert into public.missing values (1);');
-      expect(await load(() => Promise.resolve(), wrong)).to.include('does not exist');
-      await write();
-      expect(await rows()).to.equal('2');
-    });
-
-    it('is not replaced if it was opened in the meantime', async () => {
-      const result = await load(async () => {
-        await sql('alter database busy allow_connections true');
-        await write();
-      });
-      expect(result).to.include('was opened during the load');
-      expect(await rows()).to.equal('2');
-    });
+  it('is opened again after 0.5.0 has closed it for a load of only data', async () => {
+    await sql('create database busy allow_connections false');
+    await sql("alter database busy set pgswarm.closed_for = 'pgswarm_load_old_0'");
+    expect(await sql(CLOSED_DATABASES_SQL)).to.equal('busy|pgswarm_load_old_0');
+    await sql(buildReopenSql('pgswarm_load_old_0'));
+    expect(await sql(CLOSED_DATABASES_SQL, 'busy')).to.equal('');
   });
 
   it('gets a search path for a constraint that reads a later table', async () => {
@@ -429,14 +238,14 @@ describe('a loaded database', function () {
         as 'select exists (select from codes where code = v)';
       create table s.a (v int check (s.known(v))); create table s.codes (code int);
       insert into s.codes values (1); insert into s.a values (1);`;
-    expect(await loader.load(Buffer.from(script), { database: 'later' })).to.equal('later');
+    expect(await loader.load(asDump(script), { database: 'later' })).to.equal('later');
     expect(await sql('table s.a', 'later')).to.equal('1');
   });
 
   it('can be exchanged for the previous one, and back', async () => {
     await loader.target.sql('alter database app connection limit 7');
     const expected = await sql(ROWS);
-    expect(await loader.load(Buffer.from('create table wrong as select 1 as n;'))).to.equal('app');
+    expect(await loader.load(asDump('create table wrong as select 1 as n;'))).to.equal('app');
     expect(notes()).to.match(
       /Replacing database app \(2 tables, about 2003 rows\) with 1 table, about 1 rows/,
     );
@@ -459,7 +268,7 @@ describe('a loaded database', function () {
   it('is undone together with the other databases of its file', async () => {
     const names = ['east', 'west'];
     const script = (value: number): Buffer =>
-      Buffer.from(
+      asDump(
         names
           .map(
             (name) =>
@@ -481,7 +290,7 @@ describe('a loaded database', function () {
   });
 
   it('belongs to the owner of its tables if it is new', async () => {
-    const script = Buffer.from('create table public.t ();\nalter table public.t owner to staff;\n');
+    const script = asDump('create table public.t ();\nalter table public.t owner to staff;\n');
     expect(await loader.load(script, { database: 'owned' })).to.equal('owned');
     expect(await sql("select has_schema_privilege('staff', 'public', 'create')", 'owned')).to.equal(
       't',

@@ -1,5 +1,5 @@
 /** `pgswarm load` with a local file, a directory or standard input. */
-import { errorMessage } from '../../core/base/errors';
+import { errorMessage, hasErrorCode } from '../../core/base/errors';
 import {
   describeOutdatedColumns,
   recordLoadedColumns,
@@ -18,6 +18,7 @@ import { formatByteCount } from '../text/quantity-text';
 import { type LoadDumpOptions } from './load-options';
 import { FileLoadRegistration } from '../load-file/registration';
 import { createLoadError } from '../../adapters/postgres/load/client';
+import { shellQuote } from '../text/local-file-hints';
 
 const PROGRESS_INTERVAL_MS = 10_000;
 
@@ -76,6 +77,11 @@ export async function loadLocalFile(
     return EXIT_SUCCESS;
   } catch (error) {
     const message = errorMessage(error);
+    // A dump of a later section, such as `--section=post-data`, is recognized only by its failure.
+    if (hasErrorCode(error, 'MethodUnsuitable') || /relation ".*" does not exist/.test(message)) {
+      const advice = describePsqlAlternative(cluster, database, path);
+      throw createCommandError('LoadFailed', `Could not load ${source}: ${message}\n${advice}`);
+    }
     const remedy = keepsOwners
       ? 'Create the role first, or use --no-owner.'
       : 'A policy or a similar object names the role, so create it first.';
@@ -84,6 +90,12 @@ export async function loadLocalFile(
   } finally {
     await registration.end(`the load of a file by ${ports.user} ${result}`);
   }
+}
+
+function describePsqlAlternative(cluster: string, database: string, path: string): string {
+  const input = path === '-' ? '' : ` < ${shellQuote(path)}`;
+  return `Only a complete dump can be loaded. To run other SQL, which cannot be undone, use psql. First decompress the file, or convert an archive with pg_restore -f, if necessary:
+  pgswarm psql ${cluster} -- -d ${shellQuote(database)} -v ON_ERROR_STOP=1${input}`;
 }
 
 /** This precedes the swap, so that the columns are reported even if the command is then killed. */

@@ -11,8 +11,15 @@ import {
   isArchive,
 } from '../../core/databases/dump-file/archive-header';
 import { errorMessage } from '../../core/base/errors';
-import { createLoadError } from '../../adapters/postgres/load/client';
-import { decompress, gunzip, peek, restoreLineFeeds, skip, type Bytes } from './streams';
+import { createLoadError, createUnsupportedInputError } from '../../adapters/postgres/load/client';
+import {
+  decompress,
+  gunzip,
+  peek,
+  restoreLineFeeds,
+  createReencodedError,
+  type Bytes,
+} from './streams';
 import { unpack } from './unpack';
 
 /** `contents` is the archive's table of contents, `toc.dat`. */
@@ -37,20 +44,17 @@ export const MAX_CONTENTS_BYTES = 512 * 1024 ** 2;
 const MAX_NESTING = 3;
 /** pg_dump writes the table of contents first, with a fixed user and group (pg_backup_tar.c). */
 const PG_DUMP_TAR = /^toc\.dat[^]{101}0*4000[\0 ]+0*2000[\0 ]/;
-const CONVERTED_HEADER = /^--\r\n-- PostgreSQL database (cluster )?dump\r\n/;
+const SQL_HEADER = /^-- PostgreSQL database (?:cluster )?dump(\r?)\n/m;
 const TAR_HEADER_BYTES = 512;
 const HEAD_BYTES = TAR_HEADER_BYTES + ARCHIVE_HEAD_BYTES;
-/** SQL has no zero byte this close to its start. */
-const TEXT_BYTES = 512;
 const OTHER_COMPRESSION: Readonly<Record<string, RegExp>> = {
   zstd: /^(28b52ffd|502a4d18)/,
   xz: /^fd377a585a00/,
   bzip2: /^425a683.314159/,
   lz4: /^04224d18/,
 };
-/** pg_dump never writes a byte order mark. A handwritten UTF-8 script may have one. */
-const REENCODED =
-  /^(\xff\xfe|\xfe\xff|\xef\xbb\xbf(PGDMP|[^]*-- PostgreSQL database (cluster )?dump))/;
+/** pg_dump writes neither a byte order mark nor UTF-16. */
+const REENCODED = /^(\xff\xfe|\xfe\xff|\0?-\0-|\xef\xbb\xbf(PGDMP|[^]*-- PostgreSQL database ))/;
 
 export async function openDumpPath(path: string, context: InputContext): Promise<DumpInput> {
   if (!(await stat(path)).isDirectory()) {
@@ -122,21 +126,17 @@ export async function openDumpStream(stream: Bytes, context: InputContext): Prom
     const path = await unpack(isTar ? 'tar' : 'zip', bytes, await context.createDirectory());
     return await openDumpPath(path, context);
   }
-  return await openText(head, bytes, context);
+  return { format: 'sql', bytes: openSql(head.toString('latin1'), bytes) };
 }
 
-async function openText(head: Buffer, bytes: Bytes, context: InputContext): Promise<DumpInput> {
-  const start = head.toString('latin1');
-  if (REENCODED.test(start)) {
-    throw createLoadError(
-      "it starts with a byte order mark, so an editor or a redirection in PowerShell has converted it, which can garble characters outside ASCII; dump again with pg_dump's option -f, or check the text and save it in its original encoding without the mark",
-    );
+function openSql(start: string, bytes: Bytes): Bytes {
+  if (start === '') throw createLoadError('it is empty');
+  if (REENCODED.test(start)) throw createReencodedError('a byte order mark or is in UTF-16');
+  const header = SQL_HEADER.exec(start);
+  if (header === null) {
+    throw createUnsupportedInputError('it is not the output of pg_dump or pg_dumpall');
   }
-  if (start.startsWith('\xef\xbb\xbf')) return await openDumpStream(skip(bytes, 3), context);
-  if (head.subarray(0, TEXT_BYTES).includes(0)) {
-    throw createLoadError('it is neither SQL nor an archive of pg_dump');
-  }
-  return { format: 'sql', bytes: CONVERTED_HEADER.test(start) ? restoreLineFeeds(bytes) : bytes };
+  return header[1] === '' ? bytes : restoreLineFeeds(bytes);
 }
 
 /** Provides temporary directories to `use`, and removes them afterwards. */

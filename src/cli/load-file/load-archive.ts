@@ -2,6 +2,7 @@
 import { passList, TEMPORARY_DIRECTORY } from '../../adapters/postgres/load/archive-reader';
 import {
   buildPsqlCommand,
+  createDataOnlyError,
   createLoadError,
   runClient,
   type ClientRunner,
@@ -18,8 +19,7 @@ import { errorMessage } from '../../core/base/errors';
 import { quoteSqlIdentifier } from '../../core/databases/declared';
 import { readArchiveContents, type ArchiveContents, type ArchiveInput } from './archive-contents';
 import { limit, type Bytes } from './streams';
-import { addDumpedRows } from './dumped-rows';
-import { assertKeepsTables, copyForData, noteSortOrder, type LoadFileOptions } from './target';
+import { assertKeepsTables, noteSortOrder, type LoadFileOptions } from './target';
 
 /** A manager needs free space for Swarm's Raft log. */
 const MANAGER_RESERVE_BYTES = 1024 ** 3;
@@ -34,6 +34,9 @@ const TEST_COMPRESSED_FILES = Object.entries({ gz: 'gzip', lz4: 'lz4', zst: 'zst
   )
   .join(' && ');
 
+const DATA_ENTRY = /^(TABLE DATA|SEQUENCE SET) /;
+const SCHEMA_ENTRY = /^(TABLE (?!DATA )|SEQUENCE (?!SET )|EXTENSION )/;
+
 const hasEntry = ({ entries }: ArchiveContents, pattern: RegExp): boolean =>
   entries.some((line) => pattern.test(parseTocEntry(line) ?? ''));
 
@@ -45,11 +48,9 @@ export async function loadArchive(
 ): Promise<string> {
   const { runner, database, note } = options;
   const contents = await readArchiveContents(input, runner, note);
-  const isDataOnly =
-    hasEntry(contents, /^TABLE DATA /) && !hasEntry(contents, /^(TABLE (?!DATA )|EXTENSION )/);
-  const staged = isDataOnly
-    ? await copyForData(staging, options)
-    : await createDatabase(contents, staging, options);
+  if (hasEntry(contents, DATA_ENTRY) && !hasEntry(contents, SCHEMA_ENTRY))
+    {throw createDataOnlyError();}
+  const staged = await createDatabase(contents, staging, options);
   if (hasEntry(contents, /^EXTENSION - pg_cron\b/)) await staging.createCronExtension(staged);
   if (!options.keepsOwners) await staging.createMissingRoles(contents.policyRoles, 'a policy');
   const space = input.format === 'custom' ? Infinity : await measureTemporarySpace(runner);
@@ -61,11 +62,10 @@ export async function loadArchive(
     // The size of a compressed or piped archive is not known in advance.
     yield* limit(contents.bytes, space, createSpaceError);
   }
-  const restore = (): Promise<void> => staging.restore(staged, script, listAndArchive());
-  await (isDataOnly ? addDumpedRows(staged, options, restore) : restore());
+  await staging.restore(staged, script, listAndArchive());
   await assertKeepsTables(staged, staging, options);
   await staging.copyProperties(staged, database);
-  if (!isDataOnly) await applyStatements(contents, staged, staging, options);
+  await applyStatements(contents, staged, staging, options);
   const outdated = await staging.listOutdatedColumns(staged, database, contents.sourceMajorVersion);
   options.onOutdatedColumns?.(outdated);
   return staged;
@@ -117,10 +117,7 @@ function buildRestoreScript(
       ? `{ ${program} --file=- ${archive} && touch "$d/printed"; } | LC_ALL=C sed '1,30{/^SET transaction_timeout = 0;$/d}' | ${buildPsqlCommand()} -o /dev/null && test -e "$d/printed"`
       : `${program} --dbname="$PGDATABASE" --jobs=${jobs} ${archive}`;
   // TimescaleDB's catalog cannot be loaded in parallel.
-  const jobs =
-    hasEntry(contents, /^EXTENSION - timescaledb *$/) || !hasEntry(contents, /^TABLE (?!DATA )/)
-      ? 1
-      : 2;
+  const jobs = hasEntry(contents, /^EXTENSION - timescaledb *$/) ? 1 : 2;
   return {
     // Read the rest of the input after pg_restore has finished, so that its errors are noticed.
     custom: `${restore('--format=custom')} && cat > /dev/null`,

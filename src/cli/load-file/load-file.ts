@@ -3,16 +3,13 @@ import { createLoadError } from '../../adapters/postgres/load/client';
 import { ScriptLoader } from '../../adapters/postgres/load/script';
 import { loadWithStaging } from '../../adapters/postgres/load/staged-load';
 import { type Staging } from '../../adapters/postgres/load/staging';
-import { listStatements } from '../../core/databases/dump-file/sql-scanner';
-import { fillsInitialDatabase, isDataOnly } from '../../core/databases/dump-file/statements';
+import { fillsInitialDatabase } from '../../core/databases/dump-file/statements';
 import { quoteSqlIdentifier } from '../../core/databases/declared';
-import { addDumpedRows } from './dumped-rows';
 import { type DumpInput } from './input';
 import { loadArchive } from './load-archive';
 import { peek, type Bytes } from './streams';
 import {
   assertKeepsTables,
-  copyForData,
   noteSortOrder,
   noteUnreadableTables,
   type LoadFileOptions,
@@ -47,21 +44,14 @@ async function loadScript(
 ): Promise<ReadonlyMap<string, string>> {
   const { database, note } = options;
   const { head, bytes } = await peek(stream, SCRIPT_HEAD_BYTES);
-  const statements = listStatements(head.toString('latin1'));
-  const hasOnlyData = isDataOnly(statements);
+  const start = head.toString('latin1');
   // Such a database can hold any bytes, so there is no encoding to convert from.
-  const isUnencoded = statements.includes("SET client_encoding = 'SQL_ASCII';");
-  if (fillsInitialDatabase(head.toString('latin1'))) await staging.checkTarget(database);
-  const initial = hasOnlyData
-    ? await copyForData(staging, options)
-    : await createInitialDatabase(isUnencoded, staging, options);
+  const isUnencoded = /^SET client_encoding = '(\w+)';$/m.exec(start)?.[1] === 'SQL_ASCII';
+  if (fillsInitialDatabase(start)) await staging.checkTarget(database);
+  const initial = await createInitialDatabase(isUnencoded, staging, options);
   const keepsNames = !options.isDatabaseChosen;
-  const run = () => new ScriptLoader({ ...options, staging, initial, keepsNames }).run(bytes);
-  // A script that a person wrote may rely on triggers.
-  const isDump = head.includes('-- PostgreSQL database dump');
-  const { databases, sorted, notes, sourceVersion } = await (hasOnlyData && isDump
-    ? addDumpedRows(initial, options, run)
-    : run());
+  const loader = new ScriptLoader({ ...options, staging, initial, keepsNames });
+  const { databases, sorted, notes, sourceVersion } = await loader.run(bytes);
   for (const text of notes) note(text);
   const targets = await chooseTargets(databases, initial, staging, options);
   if (targets.has(initial)) {
@@ -73,9 +63,7 @@ async function loadScript(
   for (const [staged, name] of targets) {
     const outdated = await staging.listOutdatedColumns(staged, name, sourceVersion);
     options.onOutdatedColumns?.(outdated);
-    if (!hasOnlyData && !recorded.includes(staged)) {
-      await noteSortOrder(staged, name, null, options);
-    }
+    if (!recorded.includes(staged)) await noteSortOrder(staged, name, null, options);
   }
   return targets;
 }

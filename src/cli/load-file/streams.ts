@@ -9,6 +9,11 @@ import { errorMessage } from '../../core/base/errors';
 
 export type Bytes = AsyncIterable<Buffer>;
 
+export const createReencodedError = (evidence: string): Error =>
+  createLoadError(
+    `it has ${evidence}, so an editor or a redirection in PowerShell has re-encoded it, which can garble characters outside ASCII; dump again with pg_dump's option -f`,
+  );
+
 /** Reads up to `size` bytes. `bytes` yields the whole stream, including those. */
 export async function peek(
   stream: Bytes,
@@ -27,14 +32,6 @@ export async function peek(
     yield* { [Symbol.asyncIterator]: () => iterator };
   }
   return { head: Buffer.concat(chunks).subarray(0, size), bytes: bytes() };
-}
-
-export async function* skip(bytes: Bytes, count: number): Bytes {
-  let left = count;
-  for await (const chunk of bytes) {
-    yield chunk.subarray(left);
-    left = Math.max(0, left - chunk.length);
-  }
 }
 
 /** Fails before the stream exceeds `maxBytes`. */
@@ -77,10 +74,19 @@ export async function* decompress(bytes: Bytes, program: string): Bytes {
   }
 }
 
-/** Reverses the conversion of every line feed, which also affected values and function bodies. */
+/** How the code pages of a Windows console show Latin and Cyrillic letters that are in UTF-8. */
+const GARBLED_LETTER = /[├╨][^\p{ASCII}─]/u;
+
+/**
+ * Reverses the conversion of every line feed, which also affected values and function bodies. pg_dump
+ * on Windows converts only those, but PowerShell 7.3 and earlier also re-encodes, without adding a BOM.
+ */
 export async function* restoreLineFeeds(bytes: Bytes): Bytes {
   let held = '';
   for await (const chunk of bytes) {
+    const [garbled] = GARBLED_LETTER.exec(chunk.toString()) ?? [];
+    if (garbled !== undefined)
+      {throw createReencodedError(`Windows line ends and the text ${garbled}`);}
     const all = held + chunk.toString('latin1');
     held = all.endsWith('\r') ? '\r' : '';
     yield Buffer.from(all.slice(0, all.length - held.length).replaceAll('\r\n', '\n'), 'latin1');

@@ -25,25 +25,6 @@ export interface LoadFileOptions extends StagingOptions {
   readonly onOutdatedColumns?: (names: readonly string[]) => void;
 }
 
-/** A file without a schema is added to a copy of the database. */
-export async function copyForData(
-  staging: Staging,
-  { database, note }: LoadFileOptions,
-): Promise<string> {
-  const existing = (await staging.checkTarget(database))
-    ? staging.findExisting(database)
-    : undefined;
-  if (existing === undefined || (await staging.isEmpty(database))) {
-    throw createLoadError(
-      `it has only data, and database ${database} has no tables; load the schema first`,
-    );
-  }
-  note(
-    `The file has only data, which is added to a copy of database ${database}. It refuses connections until the load ends.`,
-  );
-  return await staging.copy(existing);
-}
-
 /**
  * A dump that selected no table, or only large objects, looks like that of an empty database. The
  * result of the load is therefore checked instead of the file.

@@ -152,7 +152,7 @@ export const COMMAND_DESCRIPTIONS = {
   },
   load: {
     description:
-      'Restores one database from a dump into the running primary. Overwriting an existing database requires --replace, which keeps the old database for a day, so that --undo can return to it. From a backup, roles are not restored, and the load continues in the background if you press Ctrl-C. A file can be SQL or any output of pg_dump or pg_dumpall, and may be compressed.',
+      'Restores one database from a dump into the running primary. Overwriting an existing database requires --replace, which keeps the old database for a day, so that --undo can return to it. From a backup, roles are not restored, and the load continues in the background if you press Ctrl-C. A file must be a complete dump from pg_dump or pg_dumpall, in any format, and may be compressed. To run other SQL, use pgswarm psql.',
     summary: 'restore a database from a dump',
     examples: [
       'pgswarm load orders 20261121T050000Z --database app',

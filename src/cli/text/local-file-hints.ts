@@ -10,7 +10,7 @@ const STANDARD_INPUT: readonly string[] = ['-', '/dev/stdin'];
  */
 const FILE_OPTION = /^(?:(-[01aAbeEHnqsStwWxXz]*f)|--file(?:=|$))(.*)$/s;
 
-const shellQuote = (word: string): string =>
+export const shellQuote = (word: string): string =>
   /^[\w./:=@,+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 
 /**

@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Difference, WAIT, type Life } from '../life';
 import { CLUSTER } from '../place/place';
+import { asDump } from '../../support/as-dump';
 
 export const SLOW_DATABASE = 'slow';
 
@@ -29,7 +30,7 @@ async function ensureSlowDatabase(life: Life): Promise<void> {
 export async function prepareSlowFile(life: Life): Promise<string> {
   await ensureSlowDatabase(life);
   const path = join(life.place.root, 'slow.sql');
-  writeFileSync(path, `${SCHEMA};\n`);
+  writeFileSync(path, asDump(`${SCHEMA};`));
   return path;
 }
 

@@ -1,4 +1,7 @@
 /** Errors and hints of dumps and loads. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { expect } from 'chai';
 import { runProgram } from '../../../src/adapters/postgres/programs';
 import { runCli } from '../../../src/cli/main';
@@ -57,14 +60,22 @@ describe('the hints of load and psql', () => {
     return withReport(running(), server, { backups });
   };
 
-  async function errorOf(command: string, situation = running()): Promise<string> {
+  async function errorOf(
+    command: string,
+    situation = running(),
+    executed: (readonly string[])[] = [],
+  ): Promise<string> {
     const output = recordingOutput(null);
     const ports = portsOf(await world(situation), output);
     const access = ports.connect();
     const superuser = () =>
       Promise.resolve({ owner: 'app', password: '', isChanged: true } as never);
-    const operator = { ...access.operator, superuser };
-    const connect = () => ({ ...access, operator, execute: () => Promise.resolve(1) });
+    const operator = { ...access.operator, superuser, credentials: superuser };
+    const execute: typeof access.execute = (program) => {
+      executed.push(program.command);
+      return Promise.resolve(1);
+    };
+    const connect = () => ({ ...access, operator, execute });
     expect(await runCli(command.split(' '), { ...ports, connect })).to.equal(1);
     return output.text();
   }
@@ -92,6 +103,20 @@ describe('the hints of load and psql', () => {
 
   it('name a local file that does not exist', async () => {
     expect(await errorOf('load orders ./app.dump')).to.include('File ./app.dump does not exist');
+  });
+
+  it('name the psql command for a script that is not a dump', async () => {
+    const directory = mkdtempSync(join(tmpdir(), 'pgswarm-script-'));
+    const path = join(directory, 'script.sql');
+    writeFileSync(path, 'create table t ();\n');
+    const error = await errorOf(`load orders ${path} --database shop`).finally(() =>
+      rmSync(directory, { recursive: true }),
+    );
+    const [, advice = '', input] = /^ +pgswarm (.*) < (.*)$/m.exec(error) ?? [];
+    expect(input).to.equal(path);
+    const executed: (readonly string[])[] = [];
+    await errorOf(advice, running(), executed);
+    expect(executed[0]?.slice(3)).to.deep.equal(['psql', '-d', 'shop', '-v', 'ON_ERROR_STOP=1']);
   });
 
   it('show how to run a local script with the same options', async () => {

@@ -23,7 +23,7 @@ select relowner::regrole::text as owner, current_setting('server_encoding') as e
           from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped and attgenerated = '') as columns
   from pg_class c where oid = $1::regclass`;
 
-export const UNVALIDATED_DOMAINS_SQL = `
+const UNVALIDATED_DOMAINS_SQL = `
 select format('alter domain %s drop constraint %I;', contypid::regtype, conname),
        format('alter domain %1$s add constraint %2$I %3$s; comment on constraint %2$I on domain %1$s is %4$L;',
          contypid::regtype, conname, pg_get_constraintdef(oid), obj_description(oid, 'pg_constraint'))

@@ -22,6 +22,13 @@ export type ClientRunner = (command: ClientCommand) => Promise<ClientResult>;
 export const createLoadError = (problem: string, code: Reason = 'LoadFailed'): Error =>
   new OperatingError('refused', code, problem);
 
+/** The command adds how to run such input with psql. */
+export const createUnsupportedInputError = (problem: string): Error =>
+  createLoadError(problem, 'MethodUnsuitable');
+
+export const createDataOnlyError = (): Error =>
+  createUnsupportedInputError('it has data without the schema');
+
 /** Runs standard input. With a key, psql starts in restricted mode. */
 export const buildPsqlCommand = (restrictKey: string | null = null): string =>
   `psql -X -q -At -v ON_ERROR_STOP=1${restrictKey === null ? '' : ` -c '\\restrict ${restrictKey}'`} -f -`;

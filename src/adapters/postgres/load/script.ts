@@ -1,6 +1,6 @@
 /**
- * Runs a plain SQL dump. Every database that it names is redirected to a temporary one, and roles
- * that already exist are left unchanged.
+ * Runs the SQL output of pg_dump or pg_dumpall. Every database that it names is redirected to a
+ * temporary one, and roles that already exist are left unchanged.
  */
 import { randomBytes } from 'node:crypto';
 import {
@@ -19,14 +19,19 @@ import {
   classifyLeadingStatement,
   classifyStatement,
   parseConnectCommand,
-  parseSetCommand,
-  removeOwnership,
-  type ConnectCommand,
+  isData,
   type DumpStatement,
 } from '../../../core/databases/dump-file/statements';
 import { buildMarkRoleSql } from '../../../core/databases/dump-file/new-roles';
 import { quoteSqlIdentifier } from '../../../core/databases/declared';
-import { buildPsqlCommand, createLoadError, runClient, type ClientRunner } from './client';
+import {
+  buildPsqlCommand,
+  createDataOnlyError,
+  createLoadError,
+  createUnsupportedInputError,
+  runClient,
+  type ClientRunner,
+} from './client';
 import { RESERVED_DATABASES, type Staging } from './staging';
 
 export interface ScriptOptions {
@@ -54,9 +59,8 @@ export interface ScriptResult {
 }
 
 const DUMP_BOUNDARY = /^-- PostgreSQL database (?:cluster )?dump( complete)?$/;
-const HARMLESS_COMMAND = /^\\(set|unset|echo|encoding|timing)\b/;
-/** These variables would let psql report success although a statement failed or was rolled back. */
-const ERROR_HANDLING_COMMAND = /^\\(un)?set\s+(ON_ERROR_STOP|ON_ERROR_ROLLBACK|AUTOCOMMIT)\b/;
+/** These are omitted, because each `\connect` starts a new psql, which has its own restricted mode. */
+const SESSION_COMMAND = /^\\((un)?restrict \w+|encoding SQL_ASCII)$/;
 /** psql silently rolls back a transaction that is still open at the end of its input. */
 const END_OF_SESSION = Buffer.from(`
 do $$ begin
@@ -65,18 +69,11 @@ do $$ begin
   end if;
 end $$;
 `);
-/** Outside quotes, a backslash starts another command, and a backtick runs a shell. */
-const hasNestedCommand = (command: string): boolean =>
-  /[\\`]/.test(command.slice(1).replaceAll(/'(?:[^'\\]|\\.)*'|"[^"]*"/g, ''));
-const createUnsetVariableError = (): Error =>
-  createLoadError(
-    'it uses \\connect with a variable that has no value, which is supported only with --database and if the file names no other database',
-  );
 const decode = (bytes: string): string => Buffer.from(bytes, 'latin1').toString();
 
 /**
- * In restricted mode, psql refuses the commands that the scanner cannot see, such as one in the value
- * of a variable. The mode was added in the minor releases of August 2025.
+ * In restricted mode, psql refuses the commands that the scanner cannot see, for example after a
+ * function has changed the syntax of strings. The mode was added in the minor releases of August 2025.
  */
 async function chooseRestrictKey(runner: ClientRunner, database: string): Promise<string | null> {
   const help = await runClient(runner, { script: 'psql --help=commands', database }, []);
@@ -88,9 +85,6 @@ export class ScriptLoader {
   readonly #databases = new Map<string, string>();
   readonly #notes = new Set<string>();
   readonly #sorted = new Set<string>();
-  readonly #variables = new Map<string, string | null>();
-  /** The variable without a value that stands for the chosen database, if there is one. */
-  #placeholder: string | null = null;
   #current: string;
   /** The settings at the start of the current session, which a new session must repeat. */
   #setup = '';
@@ -99,11 +93,10 @@ export class ScriptLoader {
   /** The number of dumps that have begun and not yet ended. */
   #openDumps = 0;
   #sourceVersion = NaN;
-  #hasStatement = false;
+  /** Whether an object has been created since the last `\connect`. */
+  #hasSchema = false;
   #hasContents = false;
   #hasReachedEnd = false;
-  /** The key of psql's restricted mode, or null if psql does not have that mode. */
-  #restrictKey: string | null = null;
 
   constructor(options: ScriptOptions) {
     this.#options = options;
@@ -112,8 +105,8 @@ export class ScriptLoader {
 
   /** Starts a new psql for each `\connect`, because the login of the first one may have expired. */
   async run(bytes: AsyncIterable<Buffer>): Promise<ScriptResult> {
-    this.#restrictKey = await chooseRestrictKey(this.#options.runner, this.#options.initial);
-    const script = `${buildPsqlCommand(this.#restrictKey)} -o /dev/null`;
+    const restrictKey = await chooseRestrictKey(this.#options.runner, this.#options.initial);
+    const script = `${buildPsqlCommand(restrictKey)} -o /dev/null`;
     const pieces = this.#translate(bytes);
     const next = { database: this.#options.initial as string | null };
     async function* untilConnect(): AsyncIterable<Buffer> {
@@ -149,22 +142,18 @@ export class ScriptLoader {
       yield* this.#translateParts(scanner.scan(chunk.toString('latin1')));
     }
     yield* this.#translateParts(scanner.scan('', true));
-    if (scanner.isIncomplete) {
-      throw createLoadError('it is truncated, or its last statement has no semicolon');
-    }
-    if (this.#openDumps > 0) {
+    if (scanner.isIncomplete || this.#openDumps > 0) {
       throw createLoadError('it is truncated: the comment that ends the dump is missing');
     }
-    if (!this.#hasStatement) throw createLoadError('it contains no SQL statement');
-    if (this.#placeholder !== null && this.#databases.size > 0) throw createUnsetVariableError();
     this.#hasReachedEnd = true;
   }
 
   async *#translateParts(parts: readonly ScriptPart[]): AsyncGenerator<Buffer | string> {
     let text = '';
     for (const part of parts) {
-      const connect =
-        part.kind === 'command' ? parseConnectCommand(part.text, this.#variables) : null;
+      if (part.kind === 'command' && SESSION_COMMAND.test(part.text)) continue;
+      this.#assertInCompleteDump(part);
+      const connect = part.kind === 'command' ? parseConnectCommand(part.text) : null;
       const isCron = part.kind === 'statement' && createsCronExtension(part.text);
       if (connect === null && !isCron) {
         const translated = this.#translatePart(part);
@@ -174,53 +163,37 @@ export class ScriptLoader {
       yield Buffer.from(text, 'latin1');
       // Creating pg_cron renames the database, so the session must end.
       this.#needsCron = isCron;
-      if (connect !== null) await this.#connect(connect);
+      if (connect !== null) await this.#connect(decode(connect));
       text = this.#setup;
       yield this.#current;
     }
     yield Buffer.from(text, 'latin1');
   }
 
-  async #connect({ database, hasOptions, isUnset }: ConnectCommand): Promise<void> {
-    if (isUnset === true) {
-      const isAmbiguous = (this.#placeholder ?? database) !== database;
-      if (isAmbiguous || this.#options.keepsNames !== false) throw createUnsetVariableError();
-      [this.#placeholder, this.#current] = [database, this.#options.initial];
-    } else if (database !== null) this.#current = await this.#findDatabase(decode(database));
-    [this.#setup, this.#isInSetup] = ['', true];
-    if (hasOptions) {
-      this.#notes.add(
-        "Only the database in \\connect was used, so objects for which the file sets no owner belong to the database's owner.",
-      );
+  #assertInCompleteDump({ kind, text }: ScriptPart): void {
+    if (this.#openDumps <= 0 && kind !== 'comment' && text.trim() !== '') {
+      throw createUnsupportedInputError('it has SQL before or after the dump');
     }
+    this.#hasSchema ||= /^create\s/i.test(text);
+    if (!this.#hasSchema && isData(text)) throw createDataOnlyError();
   }
 
-  async #findDatabase(name: string): Promise<string> {
+  async #connect(name: string): Promise<void> {
     const { initial, staging } = this.#options;
-    if (name === 'postgres') return initial;
-    const known = this.#databases.get(name);
-    if (known !== undefined) return known;
-    await this.#checkTarget(name);
-    const database = await staging.create(name);
-    if (!RESERVED_DATABASES.includes(name)) await staging.copyProperties(database, name);
-    this.#databases.set(name, database);
-    return database;
-  }
-
-  async #checkTarget(name: string): Promise<void> {
-    const { staging, keepsNames } = this.#options;
-    if (keepsNames === true && !RESERVED_DATABASES.includes(name)) await staging.checkTarget(name);
+    // pg_dumpall creates neither template1 nor postgres.
+    if (name === 'template1' && !this.#databases.has(name)) {
+      this.#databases.set(name, await staging.create(name));
+    }
+    const database = name === 'postgres' ? initial : this.#databases.get(name);
+    if (database === undefined) {
+      throw createUnsupportedInputError(`it connects to database ${name} without creating it`);
+    }
+    [this.#current, this.#setup, this.#isInSetup, this.#hasSchema] = [database, '', true, false];
   }
 
   #translatePart({ kind, text }: ScriptPart): string | Promise<string> {
     if (kind === 'raw') return text;
-    if (kind === 'embedded') {
-      throw createLoadError(
-        `it uses the psql command ${decode(text)} inside a statement, which is not supported`,
-      );
-    }
     if (kind === 'statement') {
-      this.#hasStatement = true;
       return this.#isLeadingCleanup(text) ? '' : this.#translateStatement(text);
     }
     if (kind === 'comment') {
@@ -229,33 +202,14 @@ export class ScriptLoader {
       if (boundary !== null) this.#openDumps += boundary[1] === undefined ? 1 : -1;
       return '';
     }
-    return this.#translateCommand(text);
-  }
-
-  #translateCommand(text: string): string {
-    if (/^\\(un)?restrict\b/.test(text) || ERROR_HANDLING_COMMAND.test(text)) return '';
-    if (hasNestedCommand(text)) {
-      throw createLoadError('it has a psql command that contains a backtick or a second command');
-    }
-    if (/^\\c(onnect)?\b/.test(text)) {
-      throw createLoadError(
-        'it uses a form of \\connect that is not supported; give only the name of the database',
-      );
-    }
-    if (HARMLESS_COMMAND.test(text)) {
-      const assignment = parseSetCommand(text);
-      if (assignment !== null) this.#variables.set(...assignment);
-      const key = this.#restrictKey;
-      return key === null ? text : `\\unrestrict ${key}\n${text}\n\\restrict ${key}`;
-    }
-    throw createLoadError(
-      `it uses the psql command ${decode(text.split(' ', 1).join())}, which is not supported`,
+    throw createUnsupportedInputError(
+      `it has a psql command that pg_dump does not write (${decode(text.split(' ', 1).join())})`,
     );
   }
 
   #isLeadingCleanup(text: string): boolean {
     if (this.#hasContents) return false;
-    const kind = this.#openDumps > 0 ? classifyLeadingStatement(text) : 'contents';
+    const kind = classifyLeadingStatement(text);
     this.#hasContents = kind === 'contents';
     return kind === 'cleanup';
   }
@@ -273,7 +227,7 @@ export class ScriptLoader {
         if (statement.because !== null) this.#notes.add(`${statement.because} were not loaded.`);
         return '';
       case 'ownership':
-        return this.#options.keepsOwners ? adaptStatement(text) : removeOwnership(text);
+        return this.#options.keepsOwners ? adaptStatement(text) : '';
       case 'database':
         return this.#translateDatabaseStatement(statement);
       case 'role':
@@ -295,31 +249,22 @@ export class ScriptLoader {
     isOwnership,
     ...statement
   }: Extract<DumpStatement, { kind: 'database' }>): Promise<string> {
-    const { staging, initial, owner, keepsOwners, keepsTablespaces = false } = this.#options;
+    const { staging, initial, owner, keepsOwners, keepsNames, keepsTablespaces } = this.#options;
     const name = decode(statement.name);
     if (RESERVED_DATABASES.includes(name) || (isOwnership && !keepsOwners)) return '';
     if (!isCreation) return `${before}${this.#databases.get(name) ?? initial}${after}`;
-    await this.#checkTarget(name);
-    const role = Buffer.from(quoteSqlIdentifier(owner)).toString('latin1');
+    if (keepsNames === true) await staging.checkTarget(name);
     const options = parseDatabaseOptions(decode(after));
-    if (options !== null && hasSortOrder(options)) {
-      // psql may not have created the owner yet.
-      const omitted = ['owner', ...(keepsTablespaces ? [] : ['tablespace'])];
-      const created = await staging.createWithOptions(omitOptions(options, omitted));
-      this.#databases.set(name, created);
-      this.#sorted.add(name);
-      const named = keepsOwners ? options['owner'] : undefined;
-      return `alter database ${created} owner to ${named === undefined ? role : Buffer.from(named).toString('latin1')};`;
+    if (options === null) {
+      throw createUnsupportedInputError('it has a CREATE DATABASE that pg_dump does not write');
     }
-    const database = staging.reserve();
-    this.#databases.set(name, database);
-    const setOwner = /\sowner[\s=]/i.test(after)
-      ? ''
-      : ` alter database ${database} owner to ${role};`;
-    const properties = keepsTablespaces
-      ? after
-      : after.replace(/ TABLESPACE = ("([^"]|"")+"|\w+)/, '');
-    return `${before}${database}${properties}${setOwner}`;
+    // psql may not have created the owner yet.
+    const omitted = ['owner', ...(keepsTablespaces === true ? [] : ['tablespace'])];
+    const created = await staging.createWithOptions(omitOptions(options, omitted));
+    this.#databases.set(name, created);
+    if (hasSortOrder(options)) this.#sorted.add(name);
+    const role = (keepsOwners ? options['owner'] : undefined) ?? quoteSqlIdentifier(owner);
+    return `alter database ${created} owner to ${Buffer.from(role).toString('latin1')};`;
   }
 
   #translateRoleStatement(

@@ -40,11 +40,6 @@ import {
   PREVIOUS_DATABASE_PREFIX,
   type PreviousDatabase,
 } from '../../../core/databases/dump-file/previous';
-import {
-  buildCloseSql,
-  buildReopenSql,
-  buildStillClosedCheck,
-} from '../../../core/databases/dump-file/closing';
 import { buildMarkRoleSql } from '../../../core/databases/dump-file/new-roles';
 import { errorMessage, OperatingError } from '../../../core/base/errors';
 import { type SourceDatabase, type SourceSetting } from '../../../core/migration/import/source';
@@ -88,7 +83,6 @@ export const ADMIN_DATABASE = 'template1';
 export const RESERVED_DATABASES: readonly string[] = ['postgres', 'template0', 'template1'];
 
 const CRON_TEST_DATABASE = 'contrib_regression';
-const COPY_ATTEMPTS = 5;
 
 const FACTS_SQL = `
 select ${SERVER_START_SQL} as "startedAt",
@@ -107,8 +101,6 @@ export class Staging {
   readonly #options: StagingOptions;
   readonly #facts: ServerFacts;
   readonly #names: string[] = [];
-  /** The temporary databases that are copies, each with a summary of the original's contents. */
-  readonly #copies = new Map<string, string>();
   readonly #createdRoles: string[] = [];
   #hasSwapBegun = false;
   /** The databases that one load replaces share this time, so that they can be undone together. */
@@ -192,8 +184,7 @@ export class Staging {
     return rows.map(({ name }) => `${target}: ${name}`);
   }
 
-  /** Returns the name for a temporary database that the caller creates. */
-  reserve(): string {
+  #reserveName(): string {
     const name = `${STAGING_DATABASE_PREFIX}${this.#options.id}_${this.#names.length}`;
     this.#names.push(name);
     return name;
@@ -201,7 +192,7 @@ export class Staging {
 
   /** Creates a temporary database, with the owner and locale of `model` if that database exists. */
   async create(model: string): Promise<string> {
-    const name = this.reserve();
+    const name = this.#reserveName();
     const existing = this.findExisting(model);
     const statement =
       existing === undefined
@@ -216,7 +207,7 @@ export class Staging {
 
   /** Creates a temporary database with a dump's sort order, or with the closest one available. */
   async createWithOptions(recorded: DatabaseOptions): Promise<string> {
-    const [name, wanted] = [this.reserve(), completeOptions(recorded)];
+    const [name, wanted] = [this.#reserveName(), completeOptions(recorded)];
     const create = async (options: DatabaseOptions): Promise<void> =>
       await this.#run(`create database ${name} ${renderDatabaseOptions(options)}`);
     try {
@@ -228,24 +219,6 @@ export class Staging {
       if (substitute.change !== null) this.#options.note(substitute.change);
     }
     return name;
-  }
-
-  /** Creates a temporary copy of a database. The database stays closed until the load ends. */
-  async copy(model: SourceDatabase): Promise<string> {
-    const name = this.reserve();
-    this.#copies.set(name, await this.#summarize(model.name));
-    await this.#run(buildCloseSql(model.name, name));
-    const sql = `select pg_terminate_backend(pid) from pg_stat_activity where datname = ${quoteSqlLiteral(model.name)};
-      create database ${name} owner ${quoteSqlIdentifier(model.owner)} template ${quoteSqlIdentifier(model.name)}`;
-    for (let attempt = 1; ; attempt += 1) {
-      try {
-        await this.#run(sql);
-        return name;
-      } catch (error) {
-        const hasReconnected = errorMessage(error).includes('being accessed by other users');
-        if (!hasReconnected || attempt === COPY_ATTEMPTS) throw error;
-      }
-    }
   }
 
   /** Gives a temporary database the privileges and settings of the database that it replaces. */
@@ -269,14 +242,9 @@ export class Staging {
       return;
     }
     await this.#run(buildRestoreModeSql(name, true));
-    const triggers = await runSql(
-      runner,
-      name,
-      `select count(*) from pg_event_trigger; ${BEGIN_FUNCTION_PATHS_SQL}`,
-    );
-    // The paths are set by event triggers, which pgswarm's sessions disable. Those of an existing
-    // database, into which only rows are loaded, stay disabled.
-    const enables = Number(triggers) === 0 && this.majorVersion >= EVENT_TRIGGERS_SETTING_SINCE;
+    await runSql(runner, name, BEGIN_FUNCTION_PATHS_SQL);
+    // The paths are set by event triggers, which pgswarm's sessions disable.
+    const enables = this.majorVersion >= EVENT_TRIGGERS_SETTING_SINCE;
     const prelude = enables ? 'export PGOPTIONS="$PGOPTIONS -c event_triggers=on"; ' : '';
     await runClient(runner, { script: prelude + script, database: name }, input);
     const paths = await runSql(
@@ -383,9 +351,8 @@ export class Staging {
     if (current === undefined) return { staging, name, replaced: null, statements: [] };
     const { connectionLimit, isOpen, nowMs } = current;
     const wasEmpty = isOpen && (await this.isEmpty(name));
-    const original = this.#copies.get(staging);
     if (!wasEmpty) {
-      const before = original ?? (isOpen ? await this.#summarize(name) : 'closed to connections');
+      const before = isOpen ? await this.#summarize(name) : 'closed to connections';
       note(`Replacing database ${name} (${before}) with ${await this.#summarize(staging)}.`);
     }
     this.#replacedAtMs ??= nowMs;
@@ -395,8 +362,7 @@ export class Staging {
       formerName: name,
       connectionLimit,
     });
-    const checks = original === undefined ? [] : [buildStillClosedCheck(replaced)];
-    return { staging, name, replaced, wasEmpty, statements: [...checks, ...statements] };
+    return { staging, name, replaced, wasEmpty, statements };
   }
 
   async #summarize(database: string): Promise<string> {
@@ -441,8 +407,7 @@ export class Staging {
     const roles = this.#createdRoles.map(
       (name) => `drop role if exists ${quoteSqlIdentifier(name)};`,
     );
-    const reopenings = [...this.#copies.keys()].map(buildReopenSql);
-    await this.#run([...reopenings, ...this.#names.map(buildDropDatabaseSql), ...roles].join('\n'));
+    await this.#run([...this.#names.map(buildDropDatabaseSql), ...roles].join('\n'));
   }
 
   async #run(sql: string): Promise<void> {

@@ -1,9 +1,8 @@
 /**
- * A load that adds rows to a copy of a database closes the original until the copy replaces it.
- * Otherwise, the commits in between would be lost. A setting names the copy, so that the database can be
- * opened again if the load ends without a result.
+ * Until 0.5.0, a load of only data closed the database while it added the rows to a copy. A setting
+ * names the copy, so that the database can be opened again if that load ended without a result.
  */
-import { quoteSqlIdentifier, quoteSqlLiteral } from '../declared';
+import { quoteSqlLiteral } from '../declared';
 
 const SETTING = 'pgswarm.closed_for';
 
@@ -13,11 +12,6 @@ select datname::text as database, substr(setting, length('${SETTING}=') + 1) as 
   from pg_database d join pg_db_role_setting on setdatabase = d.oid and setrole = 0, unnest(setconfig) setting
  where starts_with(setting, '${SETTING}=')`;
 
-export const buildCloseSql = (database: string, copy: string): string => `begin;
-alter database ${quoteSqlIdentifier(database)} allow_connections false;
-alter database ${quoteSqlIdentifier(database)} set ${SETTING} = ${quoteSqlLiteral(copy)};
-commit`;
-
 /** Finds the database by its setting, because the swap may have renamed it. */
 export const buildReopenSql = (copy: string): string =>
   `do ${quoteSqlLiteral(`declare closed text; begin
@@ -26,9 +20,3 @@ export const buildReopenSql = (copy: string): string =>
       execute format('alter database %I reset ${SETTING}', closed);
     end loop;
   end`)};`;
-
-/** A PL/pgSQL statement for the swap. */
-export const buildStillClosedCheck = (database: string): string =>
-  `if (select datallowconn from pg_database where datname = ${quoteSqlLiteral(database)}) then
-      raise 'the database was opened during the load, so its copy may lack commits';
-    end if`;

@@ -45,12 +45,11 @@ export const renderDatabaseOptions = (options: DatabaseOptions): string =>
     .join(' ');
 
 /** Before PostgreSQL 15, dumps name no provider, which would be inherited from the template. */
-export const completeOptions = (options: DatabaseOptions): DatabaseOptions => ({
-  ...(LOCALE_OPTIONS.some((name) => name in options) ? {} : { locale: "'C'" }),
-  locale_provider: 'libc',
-  template: 'template0',
-  ...options,
-});
+export function completeOptions(options: DatabaseOptions): DatabaseOptions {
+  const locale = LOCALE_OPTIONS.some((name) => name in options) ? {} : { locale: "'C'" };
+  const sortOrder = hasSortOrder(options) ? { ...locale, locale_provider: 'libc' } : {};
+  return { ...sortOrder, template: 'template0', ...options };
+}
 
 export const isLocaleError = (message: string): boolean =>
   /invalid (LC_\w+ )?locale name|unrecognized locale provider|"builtin_locale" not recognized/.test(

@@ -48,19 +48,7 @@ const OWNERSHIP = pattern(
   String.raw`((grant|revoke|alter default privileges|(re)?set session authorization)\b|alter [^]* owner to NAME;$)`,
 );
 
-const RENAME_OF_OWNER = pattern(
-  String.raw`alter (?!schema\s)[^]* rename (column |constraint |attribute )?owner to NAME;$`,
-);
-const ACTIONS_BEFORE_OWNER = pattern(String.raw`(alter [^]*),\s*owner to NAME;$`);
-
-/** Returns what remains of an `ownership` statement if owners and privileges are not loaded. */
-export function removeOwnership(text: string): string {
-  if (RENAME_OF_OWNER.test(text)) return text;
-  const actions = ACTIONS_BEFORE_OWNER.exec(text)?.[1];
-  return actions === undefined ? '' : `${actions};`;
-}
-
-export const unquoteIdentifier = (name: string): string =>
+const unquoteIdentifier = (name: string): string =>
   name.startsWith('"')
     ? name.slice(1, -1).replaceAll('""', '"')
     : name.replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase());
@@ -124,14 +112,11 @@ export const listPolicyRoles = (text: string): readonly string[] =>
     .map(unquoteIdentifier);
 
 const DATA = pattern(
-  String.raw`(copy\s|insert into\s|select pg_catalog\.setval\(|alter table [^]* disable trigger all;$)`,
+  String.raw`(copy\s|insert into\s|select (pg_catalog\.setval|\* from pg_catalog\.pg_restore_\w+)\(|alter table [^]* disable trigger all;$)`,
 );
 
-/** Whether the first of these statements that has contents needs an existing table. */
-export function isDataOnly(statements: readonly string[]): boolean {
-  const first = statements.find((text) => !SESSION_SETUP.test(text) && !/^begin\b/i.test(text));
-  return first !== undefined && DATA.test(first);
-}
+/** Whether the statement fills a table, a sequence or statistics. */
+export const isData = (text: string): boolean => DATA.test(text);
 
 /** Whether a script that begins with this text creates a table before it names a database. */
 export function fillsInitialDatabase(head: string): boolean {
@@ -158,64 +143,16 @@ export function classifyLeadingStatement(text: string): 'setup' | 'cleanup' | 'c
   return CLEANUP.test(text) ? 'cleanup' : 'contents';
 }
 
-export interface ConnectCommand {
-  /** Null for the current database. */
-  readonly database: string | null;
-  /** Whether the command also names a user, a host, a port or other connection options. */
-  readonly hasOptions: boolean;
-  /** Set if the database is a variable that the script has not set. `database` is then its reference. */
-  readonly isUnset?: true;
-}
-
-/** Excludes escapes and concatenations, which only psql could expand. */
-const LITERAL = String.raw`"(?:[^"]|"")+"|'[^'"\\]+'|[^ \t'":\\\x60][^ \t'"\\\x60]*?`;
-const VARIABLE = String.raw`:(?:\w+|"\w+"|'\w+')`;
+/** The two forms that `appendPsqlMetaConnect` in PostgreSQL's `string_utils.c` writes. */
 const CONNECT = new RegExp(
-  String.raw`^\\c(?:onnect)?\s+(?:-reuse-previous=\w+\s+)?(${LITERAL}|${VARIABLE})((?:[ \t]+(?:${LITERAL}|${VARIABLE})){0,3}?)[ \t;]*$`,
+  String.raw`^\\connect (?:${NAME}|-reuse-previous=on "dbname='((?:[^'\\]|\\.)*)'")$`,
 );
-const CONNECTION_OPTION = /[ \t]*(\w+)[ \t]*=[ \t]*(?:'((?:[^'\\]|\\.)*)'|([^ \t']+))[ \t]*/gy;
-const CONNECTION_URI = /^postgres(?:ql)?:\/\/[^/?]*\/([^/?%]+)(?:\?(?!.*dbname).*)?$/;
-const SET_VARIABLE = /^\\(?:un)?set\s+(\w+)(?:[ \t]+(?:'([^'\\]+)'|([^ \t'":\\`]+))$)?/;
 
-/** The value is null if the command unsets the variable, or if only psql could determine it. */
-export function parseSetCommand(command: string): readonly [string, string | null] | null {
-  const [, name, quoted, plain] = SET_VARIABLE.exec(command) ?? [];
-  return name === undefined ? null : [name, quoted ?? plain ?? null];
-}
-
-function parseConnectionString(text: string): ConnectCommand | null {
-  const named = CONNECTION_URI.exec(text)?.[1];
-  if (named !== undefined) return { database: named, hasOptions: true };
-  const options = [...text.matchAll(CONNECTION_OPTION)];
-  const [, , quoted, plain] = options.findLast(([, key]) => key === 'dbname') ?? [];
-  const database = quoted?.replaceAll(/\\(.)/g, '$1') ?? plain;
-  const isComplete = options.map(([whole]) => whole).join('') === text;
-  return database !== undefined && isComplete ? { database, hasOptions: options.length > 1 } : null;
-}
-
-/** Returns null for any other command, and for a `\connect` whose database cannot be determined. */
-export function parseConnectCommand(
-  command: string,
-  variables: ReadonlyMap<string, string | null> = new Map(),
-): ConnectCommand | null {
-  const [, argument, others = ''] = CONNECT.exec(command) ?? [];
-  if (argument === undefined) return null;
-  const hasOptions = /[^ \t-]/.test(others);
-  if (argument === '-') return { database: null, hasOptions };
-  const text = argument.startsWith(':')
-    ? variables.get(argument.replaceAll(/\W/g, ''))
-    : unquoteArgument(argument);
-  if (text === undefined) return { database: argument, hasOptions, isUnset: true };
-  if (text === null) return null;
-  const isConnectionString = /=|^postgres(ql)?:\/\//.test(text);
-  return isConnectionString ? parseConnectionString(text) : { database: text, hasOptions };
-}
-
-function unquoteArgument(argument: string): string | null {
-  if (argument.startsWith('"')) return unquoteIdentifier(argument);
-  if (argument.startsWith("'")) return argument.slice(1, -1);
-  // psql expands a variable in the middle of an unquoted argument too.
-  return /:\w/.test(argument) && !CONNECTION_URI.test(argument) ? null : argument;
+/** Returns the database of a `\connect` that pg_dump wrote, or null for any other command. */
+export function parseConnectCommand(command: string): string | null {
+  const [, name, value] = CONNECT.exec(command) ?? [];
+  if (name !== undefined) return unquoteIdentifier(name);
+  return value?.replaceAll('""', '"').replaceAll(/\\(.)/g, '$1') ?? null;
 }
 
 /** Adapts a statement about a new role to a cluster in which the original grantor may be missing. */

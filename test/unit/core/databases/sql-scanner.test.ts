@@ -117,18 +117,18 @@ describe("a dump's statements", () => {
     it(`classifies ${text}`, () => expect(classifyStatement(text)).to.include(expected));
   }
 
-  it('reads the database of \\connect', () => {
+  it('reads the database of \\connect only in the forms that pg_dump writes', () => {
     const commands = [
       '\\connect app',
-      '\\c "My App"',
+      '\\connect "My App"',
       `\\connect -reuse-previous=on "dbname='o\\'d ""x'"`,
-      '\\copy t',
+      ...['\\copy t', '\\c app', '\\connect :name', '\\connect app admin', '\\connect -'],
     ];
-    expect(commands.map((each) => parseConnectCommand(each)?.database ?? null)).to.deep.equal([
+    expect(commands.map(parseConnectCommand)).to.deep.equal([
       'app',
       'My App',
       `o'd "x`,
-      null,
+      ...[null, null, null, null, null],
     ]);
   });
 });
