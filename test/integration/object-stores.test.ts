@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { FileSystemStore } from '../../src/adapters/stores/file-system-store';
-import { type ObjectStore } from '../../src/adapters/stores/object-store';
+import { listObjectNames, type ObjectStore } from '../../src/adapters/stores/object-store';
 import { loadS3Client } from '../../src/adapters/stores/client-loader';
 import { DEFAULT_S3_TIMING_OPTIONS, S3Store } from '../../src/adapters/stores/s3-store';
 import { UPLOAD_PART_SIZE_BYTES } from '../../src/core/backups/off-site/parts';
@@ -35,7 +35,7 @@ function conforms(open: () => ObjectStore): void {
   it('meets the contract', async () => {
     const results = await checkObjectStore(open(), 'orders', signal);
     expect(results.map(({ problem }) => problem)).to.deep.equal([null, null, null, null, null]);
-    expect(await open().list('', signal)).to.deep.equal([]);
+    expect(await listObjectNames(open(), '', signal)).to.deep.equal([]);
   });
 }
 
@@ -67,7 +67,7 @@ async function expectSurvivesDrops(
   );
   expect((await failureOf(store.get('cut/first', signal))).code).to.equal('RemoteUnreachable');
   limit = Infinity;
-  expect(await store.list('cut/', signal)).to.deep.equal(['cut/first']);
+  expect(await listObjectNames(store, 'cut/', signal)).to.deep.equal(['cut/first']);
   await store.put('cut/second', LARGE, signal);
   expect((await store.get('cut/second', signal)).equals(LARGE)).to.equal(true);
   relay.close();
@@ -105,13 +105,13 @@ describe('object store: SFTP', () => {
     await once(relay.unref(), 'listening');
     const { port } = relay.address() as AddressInfo;
     const attempt = async () =>
-      (await failureOf(open({ port }, server.read('host')).list('', signal))).code;
+      (await failureOf(listObjectNames(open({ port }, server.read('host')), '', signal))).code;
     expect([await attempt(), await attempt(), connections]).to.deep.equal([
       'RemoteDenied',
       'RemoteDenied',
       1,
     ]);
-    expect(await open({ port }).list('none/', signal)).to.deep.equal([]);
+    expect(await listObjectNames(open({ port }), 'none/', signal)).to.deep.equal([]);
     relay.close();
   });
 
@@ -139,7 +139,7 @@ describe('object store: SFTP', () => {
       [open({ path: join(directory, 'missing') }), 'RemoteMissing'],
     ] as const) {
       const calls = [
-        store.list('a/', signal),
+        listObjectNames(store, 'a/', signal),
         store.get('a/c', signal),
         store.put('a/c', DATA, signal),
       ];
@@ -221,7 +221,11 @@ describe('object store: Azure', () => {
         'RemoteUnreachable',
       ],
     ] as const) {
-      const calls = [store.list('', signal), store.get('a', signal), store.put('a', DATA, signal)];
+      const calls = [
+        listObjectNames(store, '', signal),
+        store.get('a', signal),
+        store.put('a', DATA, signal),
+      ];
       for (const failure of await Promise.all(calls.map(failureOf))) {
         expect(failure.code).to.equal(code);
       }
@@ -272,7 +276,7 @@ for (const server of ['minio', 'seaweedfs'] as const) {
         [new S3Store(place, { ...KEYS, secretAccessKey: 'wrong' }), 'RemoteDenied'],
         [new S3Store({ ...place, bucket: 'missing' }, KEYS), 'RemoteMissing'],
       ] as const) {
-        expect((await failureOf(store.list('', signal))).code).to.equal(code);
+        expect((await failureOf(listObjectNames(store, '', signal))).code).to.equal(code);
       }
     });
 
@@ -290,7 +294,7 @@ for (const server of ['minio', 'seaweedfs'] as const) {
       await store.put('a', DATA, signal);
       expect(await store.get('a', signal)).to.deep.equal(DATA);
       await store.remove('a', signal);
-      expect(await store.list('', signal)).to.deep.equal([]);
+      expect(await listObjectNames(store, '', signal)).to.deep.equal([]);
       const { Versions = [] } = await client.listObjectVersions({ Bucket: 'locked' });
       expect(Versions.map(({ Key }) => Key)).to.include('swarm-1/a');
     });

@@ -9,6 +9,7 @@ import { DEFAULT_S3_TIMING_OPTIONS, S3Store } from '../../src/adapters/stores/s3
 import { parseOffSiteSecret } from '../../src/core/backups/off-site/secret';
 import { eventually } from './eventually';
 import { freePort } from './free-port';
+import { listObjectNames } from '../../src/adapters/stores/object-store';
 
 const [ID, SECRET] = ['pgswarm', 'a+secret/with=signs'];
 /** The credentials that the server accepts. */
@@ -125,7 +126,7 @@ export async function openBucket({
   return {
     port,
     certificate,
-    names: async () => await all.list('', new AbortController().signal),
+    names: async () => await listObjectNames(all, '', new AbortController().signal),
     close,
   };
 }

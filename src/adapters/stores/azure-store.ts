@@ -11,7 +11,6 @@ import { type Reason } from '../../core/base/reasons';
 import { createHttpAgents } from './http-agents';
 import { watchProgress } from './idle-timeout';
 import {
-  fetchAllPages,
   missingCredentialsError,
   normalizePrefix,
   type ObjectListingEntry,
@@ -66,10 +65,6 @@ export class AzureStore implements ObjectStore {
     this.#container = new ContainerClient(url + query, pipeline);
     this.#prefix = normalizePrefix(location.prefix);
     this.#description = `container ${url}`;
-  }
-
-  async list(prefix: string, signal: AbortSignal): Promise<readonly string[]> {
-    return await fetchAllPages(this.listPages(prefix, signal));
   }
 
   async *listPages(

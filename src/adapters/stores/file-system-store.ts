@@ -16,7 +16,7 @@ import { errorMessage, OperatingError } from '../../core/base/errors';
 import { type Reason } from '../../core/base/reasons';
 import { fallbackIfNotFound } from '../files/missing';
 import { syncDirectory } from '../postgres/durable-files';
-import { fetchAllPages, type ObjectListingEntry, type ObjectStore } from './object-store';
+import { type ObjectListingEntry, type ObjectStore } from './object-store';
 
 export const TEMPORARY = /\.new-[0-9a-f-]+$/;
 /** A temporary file older than this is assumed to have been left behind by a crash. */
@@ -39,10 +39,6 @@ export class FileSystemStore implements ObjectStore {
 
   constructor(directory: string) {
     this.#root = directory;
-  }
-
-  async list(prefix: string, signal?: AbortSignal): Promise<readonly string[]> {
-    return await fetchAllPages(this.listPages(prefix, signal));
   }
 
   async *listPages(

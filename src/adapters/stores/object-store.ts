@@ -13,11 +13,9 @@ export interface ObjectListingEntry {
  * signal is aborted.
  */
 export interface ObjectStore {
-  /** Returns all names with this prefix, in any order. Never returns a partial listing. */
-  list(prefix: string, signal: AbortSignal): Promise<readonly string[]>;
   /**
-   * Like `list`, but yields the results one page at a time. A page may be empty even if more pages
-   * follow.
+   * Yields all objects with this prefix, in any order, and throws rather than omit one. A page may
+   * be empty even if more pages follow.
    */
   listPages(prefix: string, signal: AbortSignal): AsyncIterable<readonly ObjectListingEntry[]>;
   /**
@@ -36,11 +34,13 @@ export interface ObjectStore {
   remove(name: string, signal: AbortSignal): Promise<void>;
 }
 
-export async function fetchAllPages(
-  pages: AsyncIterable<readonly ObjectListingEntry[]>,
+export async function listObjectNames(
+  store: ObjectStore,
+  prefix: string,
+  signal: AbortSignal,
 ): Promise<string[]> {
   const all: (readonly string[])[] = [];
-  for await (const page of pages) all.push(page.map(({ name }) => name));
+  for await (const page of store.listPages(prefix, signal)) all.push(page.map(({ name }) => name));
   return all.flat();
 }
 

@@ -8,10 +8,8 @@ import { errorMessage, OperatingError } from '../../core/base/errors';
 import { OFF_SITE_CREDENTIALS_FILE } from '../../core/base/names';
 import { isMarkerObject } from '../../core/backups/off-site/items';
 import {
-  groupPartsByFile,
   parsePartName,
   formatPartName,
-  type RemoteFileMap,
   type UploadPartListEntry,
   type UploadPart,
 } from '../../core/backups/off-site/parts';
@@ -129,15 +127,6 @@ export class OffSiteRepository {
       onPage?.();
     }
     return [...folders].filter((name) => /^\d+$/.test(name));
-  }
-
-  async items(base: string, signal: AbortSignal): Promise<RemoteFileMap> {
-    const names = await this.#store.list(`${base}/`, signal);
-    const rank = (run: string): number => ['current', 'old', null].indexOf(this.keyOfRun(run));
-    return groupPartsByFile(
-      names.map((name) => name.slice(base.length + 1)),
-      rank,
-    );
   }
 
   async putPart(base: string, part: UploadPart, bytes: Buffer, signal: AbortSignal): Promise<void> {

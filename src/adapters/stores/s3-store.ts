@@ -5,7 +5,6 @@ import { type OffSiteCredentials } from '../../core/backups/off-site/secret';
 import { s3Endpoint } from '../../core/backups/off-site/spec';
 import { type S3Location } from '../../core/model/types/off-site';
 import {
-  fetchAllPages,
   type ObjectListingEntry,
   type ObjectStore,
   missingCredentialsError,
@@ -69,10 +68,6 @@ export class S3Store implements ObjectStore {
     this.#location = location;
     this.#backoffMs = timing.backoffMs;
     this.#client = loadS3Client().createS3Client(location, keys, timing);
-  }
-
-  async list(prefix: string, signal: AbortSignal): Promise<readonly string[]> {
-    return await fetchAllPages(this.listPages(prefix, signal));
   }
 
   async *listPages(

@@ -10,12 +10,7 @@ import { type OffSiteCredentials } from '../../core/backups/off-site/secret';
 import { type SftpLocation } from '../../core/model/types/off-site';
 import { type Reason } from '../../core/base/reasons';
 import { ABANDONED_AFTER_MS, parentDirectories, TEMPORARY } from './file-system-store';
-import {
-  fetchAllPages,
-  missingCredentialsError,
-  type ObjectListingEntry,
-  type ObjectStore,
-} from './object-store';
+import { missingCredentialsError, type ObjectListingEntry, type ObjectStore } from './object-store';
 import { SftpConnection, type SftpLogin } from './sftp-connection';
 import { PrivateKeyAgent } from './sftp-key';
 
@@ -82,10 +77,6 @@ export class SftpStore implements ObjectStore {
       password,
       agent: privateKey === undefined ? undefined : new PrivateKeyAgent(privateKey, passphrase),
     };
-  }
-
-  async list(prefix: string, signal: AbortSignal): Promise<readonly string[]> {
-    return await fetchAllPages(this.listPages(prefix, signal));
   }
 
   async *listPages(

@@ -5,7 +5,7 @@ import { errorMessage, OperatingError } from '../../core/base/errors';
 import { UPLOAD_PART_SIZE_BYTES } from '../../core/backups/off-site/parts';
 import { forEachConcurrently } from '../concurrently';
 import { ENCRYPTION_OVERHEAD_BYTES } from './encryption';
-import { type ObjectStore } from './object-store';
+import { listObjectNames, type ObjectStore } from './object-store';
 
 export interface StoreCheckResult {
   readonly name: string;
@@ -39,7 +39,7 @@ const returnsContent: Check = async (store, base, signal) => {
     const expected = Object.keys(objects).flatMap((name) =>
       name.startsWith(prefix) ? base + name : [],
     );
-    const found = await store.list(base + prefix, signal);
+    const found = await listObjectNames(store, base + prefix, signal);
     requireEqual(found.toSorted(), expected.toSorted(), `the listing of "${prefix}" is wrong`);
   }
 };
@@ -72,9 +72,9 @@ const keepsExisting: Check = async (store, base, signal) => {
 };
 
 const deletes: Check = async (store, base, signal) => {
-  const names = await store.list(base, signal);
+  const names = await listObjectNames(store, base, signal);
   await forEachConcurrently([...names, `${base}missing/a`], (name) => store.remove(name, signal));
-  requireEqual(await store.list(base, signal), [], 'deleted objects are still listed');
+  requireEqual(await listObjectNames(store, base, signal), [], 'deleted objects are still listed');
 };
 
 const CHECKS = [

@@ -5,6 +5,7 @@ import { type AddressInfo } from 'node:net';
 import { expect } from 'chai';
 import { AzureStore } from '../../../src/adapters/stores/azure-store';
 import { parseOffSiteSecret } from '../../../src/core/backups/off-site/secret';
+import { listObjectNames } from '../../../src/adapters/stores/object-store';
 
 const entryOf = (name: string): string =>
   `<Blob><Name>${name}</Name><Properties><Content-Length>0</Content-Length></Properties><Metadata>${name.endsWith('blob') ? '' : '<hdi_isfolder>true</hdi_isfolder>'}</Metadata></Blob>`;
@@ -32,7 +33,7 @@ describe('an Azure account with a hierarchical namespace', () => {
     const store = new AzureStore({ account: 'account', container: 'box', endpoint }, keys);
     const { signal } = new AbortController();
     try {
-      expect(await store.list('', signal)).to.deep.equal(['a/1/x/blob', 'a/2/blob']);
+      expect(await listObjectNames(store, '', signal)).to.deep.equal(['a/1/x/blob', 'a/2/blob']);
       await store.remove('a/1/x/blob', signal);
       expect(names).to.deep.equal(['a', 'a/2', 'a/2/blob']);
     } finally {

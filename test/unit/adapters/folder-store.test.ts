@@ -5,6 +5,7 @@ import { expect } from 'chai';
 import sinon from 'sinon';
 import { FileSystemStore } from '../../../src/adapters/stores/file-system-store';
 import { failureOf } from '../../support/failure';
+import { listObjectNames } from '../../../src/adapters/stores/object-store';
 
 const DATA = Buffer.from('data');
 const errno = (code: string): Error => Object.assign(new Error(code), { code });
@@ -25,7 +26,12 @@ describe('FolderStore', () => {
 
   it('fails every operation if the volume is missing', async () => {
     await fs.rm(root, { recursive: true });
-    const calls = [store.list('c/'), store.get('a'), store.put('a', DATA), store.remove('a')];
+    const calls = [
+      listObjectNames(store, 'c/', new AbortController().signal),
+      store.get('a'),
+      store.put('a', DATA),
+      store.remove('a'),
+    ];
     for (const { code } of await Promise.all(calls.map(failureOf))) {
       expect(code).to.equal('RemoteFailed');
     }
@@ -34,9 +40,13 @@ describe('FolderStore', () => {
   it('skips a directory that was deleted during a listing, but not an unreadable one', async () => {
     const read = sinon.stub(fs, 'readdir').callThrough().withArgs(join(root, 'c/1'));
     read.rejects(errno('ENOENT'));
-    expect(await store.list('c/')).to.deep.equal(['c/2/a']);
+    expect(await listObjectNames(store, 'c/', new AbortController().signal)).to.deep.equal([
+      'c/2/a',
+    ]);
     read.rejects(errno('EIO'));
-    expect((await failureOf(store.list('c/'))).code).to.equal('RemoteFailed');
+    expect(
+      (await failureOf(listObjectNames(store, 'c/', new AbortController().signal))).code,
+    ).to.equal('RemoteFailed');
   });
 
   it('syncs every directory up to the root, and syncs deletions', async () => {
@@ -57,7 +67,8 @@ describe('FolderStore', () => {
     await fs.writeFile(join(root, 'c/1/b.new-01'), '');
     await fs.utimes(join(root, 'c/1/b.new-01'), 0, 0);
     await fs.writeFile(join(root, 'c/2/b.new-02'), '');
-    for (const name of await store.list('')) await store.remove(name);
+    for (const name of await listObjectNames(store, '', new AbortController().signal))
+      await store.remove(name);
     expect(await fs.readdir(root, { recursive: true })).to.have.members([
       'c',
       'c/2',
@@ -75,7 +86,7 @@ describe('FolderStore', () => {
     sinon.stub(fs, 'unlink').rejects(errno('EPERM'));
     await store.put('d/a', DATA);
     expect((await failureOf(store.remove('d/a'))).code).to.equal('RemoteDenied');
-    expect(await store.list('d/')).to.deep.equal(['d/a']);
+    expect(await listObjectNames(store, 'd/', new AbortController().signal)).to.deep.equal(['d/a']);
   });
 
   it('does not overwrite an unreadable file on a file system without links', async () => {

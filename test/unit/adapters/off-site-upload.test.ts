@@ -19,6 +19,7 @@ import { LongRunningTransfer } from '../../../src/instance/off-site/pacing';
 import { listUploadParts, OffSiteStoreReader } from '../../../src/instance/restore/store-reader';
 import { BASE, lsnAt, MemoryObjects, Uploader } from '../../support/off-site-uploader';
 import { permit } from '../../../src/core/backups/retention/permit';
+import { RemoteFileCollector } from '../../../src/core/backups/off-site/item-collector';
 
 const KEY = randomBytes(32);
 const NEW_KEY = randomBytes(32);
@@ -37,9 +38,14 @@ describe('off-site uploads', () => {
   const contentsAt = async (base: string, ...keys: Buffer[]): Promise<Record<string, string>> => {
     const remote = new OffSiteRepository(store, keys);
     const found: Record<string, string> = {};
-    for (const [item, seen] of await remote.items(base, signal)) {
-      if (seen.completeUpload === null || /^(owner|replaced)\//.test(item)) continue;
-      const parts = listUploadParts(item, seen.completeUpload).map(
+    const collector = new RemoteFileCollector();
+    for await (const page of remote.parts(base, '', signal)) {
+      for (const part of page) collector.add(part);
+    }
+    for (const [item, { completeUpload, alternatives = [] }] of collector.finish()) {
+      if (completeUpload === null || /^(owner|replaced)\//.test(item)) continue;
+      const current = alternatives.find(({ run }) => remote.keyOfRun(run) === 'current');
+      const parts = listUploadParts(item, current ?? completeUpload).map(
         async (part) => await remote.getPart(base, part, signal),
       );
       found[item] = Buffer.concat(await Promise.all(parts)).toString('latin1');

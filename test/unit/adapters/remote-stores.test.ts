@@ -2,8 +2,9 @@
 import { randomBytes } from 'node:crypto';
 import { expect } from 'chai';
 import { encryptPart, decryptPart } from '../../../src/adapters/stores/encryption';
-import { groupPartsByFile } from '../../../src/core/backups/off-site/parts';
+import { parsePartName } from '../../../src/core/backups/off-site/parts';
 import { parseOffSiteSecret } from '../../../src/core/backups/off-site/secret';
+import { RemoteFileCollector } from '../../../src/core/backups/off-site/item-collector';
 
 const KEY = randomBytes(32);
 
@@ -84,10 +85,13 @@ describe('the off-site secret', () => {
 describe('a stored item', () => {
   it('is complete if its final part and all earlier parts exist', () => {
     const run = '0123456789abcdef';
-    const items = groupPartsByFile([
+    const collector = new RemoteFileCollector();
+    const names = [
       ...[`wal/x/${run}/000000`, `wal/x/${run}/000001.end`],
       ...[`wal/y/${run}/000001.end`, `wal/z/${run}/000000`, 'a/person’s/notes.txt'],
-    ]);
+    ];
+    for (const part of names.flatMap((name) => parsePartName(name) ?? [])) collector.add(part);
+    const items = collector.finish();
     expect(
       [...items].map(([item, { completeUpload }]) => [item, completeUpload?.parts ?? null]),
     ).to.deep.equal([

@@ -20,6 +20,7 @@ import { OFF_SITE_CREDENTIALS_FILE } from '../../../src/core/base/names';
 import { parseOffSiteSecret } from '../../../src/core/backups/off-site/secret';
 import { type S3Location } from '../../../src/core/model/types/off-site';
 import { failureOf } from '../../support/failure';
+import { listObjectNames } from '../../../src/adapters/stores/object-store';
 
 type Reply = (response: ServerResponse) => unknown;
 
@@ -174,7 +175,7 @@ describe('S3Store', () => {
       ];
       const store = open();
       const calls = [
-        store.list('', signal),
+        listObjectNames(store, '', signal),
         store.get('a', signal),
         store.put('a', DATA, signal),
         store.remove('a', signal),
@@ -199,7 +200,7 @@ describe('S3Store', () => {
 
   it('continues a listing after an empty page, a broken page and a page without a token', async () => {
     replies = [page([], true, 't1'), broken, page(['x/a&amp;b'], true), page(['x/c'], false)];
-    expect(await open().list('', signal)).to.deep.equal(['a&b', 'c']);
+    expect(await listObjectNames(open(), '', signal)).to.deep.equal(['a&b', 'c']);
     expect(requests.map(({ url = '' }) => /(token|after)=[^&]*/.exec(url)?.[0])).to.deep.equal([
       undefined,
       'token=t1',
@@ -217,7 +218,9 @@ describe('S3Store', () => {
   })) {
     it(`fails a listing with ${flaw}`, async () => {
       replies = [response];
-      expect((await failureOf(open().list('', signal))).code).to.equal('RemoteMisconfigured');
+      expect((await failureOf(listObjectNames(open(), '', signal))).code).to.equal(
+        'RemoteMisconfigured',
+      );
     });
   }
 

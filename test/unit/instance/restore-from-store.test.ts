@@ -40,6 +40,7 @@ import { portsOf, recordingOutput, world } from '../../support/cli-ports';
 import { failureOf } from '../../support/failure';
 import { FileSteps } from '../../support/file-steps';
 import { HOUR_MS, timelineEnd, MORNING_MS, position } from '../core/backups/archive-world';
+import { listObjectNames } from '../../../src/adapters/stores/object-store';
 
 const [KEY, OTHER_KEY] = [randomBytes(32), randomBytes(32)];
 const { signal } = new AbortController();
@@ -325,7 +326,9 @@ describe('reading an off-site store', () => {
   }
 
   const truncate = async (text: string): Promise<string> => {
-    const name = (await store.list('a/')).find((each) => each.includes(text))!;
+    const name = (await listObjectNames(store, 'a/', new AbortController().signal)).find((each) =>
+      each.includes(text),
+    )!;
     writeFileSync(join(root, 'store', name), '');
     return name;
   };
