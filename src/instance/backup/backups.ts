@@ -427,9 +427,7 @@ export class BackupManager {
 
   async #applyRetention(run: WorkerRunContext): Promise<void> {
     const { catalogue, peerBackups } = await this.#open();
-    this.#retentionNotes = (
-      await this.#retention.apply(catalogue, peerBackups.offered, run)
-    ).reasons;
+    this.#retentionNotes = await this.#retention.apply(catalogue, peerBackups.offered, run);
     await this.#refreshListing();
   }
 

@@ -1,7 +1,7 @@
 /** Deletes archived WAL that is no longer needed by any backup. */
 import { iterateSegments } from '../../core/backups/archive/inventory';
 import {
-  formatSegmentName,
+  segmentFile,
   parseWalSegmentName,
   type WalFile,
 } from '../../core/backups/archive/wal-files';
@@ -50,13 +50,7 @@ function* iterateExpiredFiles(
     ...range,
     to: Math.min(range.to, floorOf(range.timeline) - 1),
   }));
-  for (const each of iterateSegments(expired)) {
-    yield {
-      kind: 'segment',
-      timeline: each.timeline,
-      segment: formatSegmentName(each, segmentBytes),
-    };
-  }
+  for (const each of iterateSegments(expired)) yield segmentFile(each, segmentBytes);
   for (const { file } of [
     ...invalidVersions,
     ...otherFiles.filter((each) => each.file.kind !== 'segment'),

@@ -6,7 +6,6 @@
  */
 import { type Log } from '../../adapters/log';
 import { type SegmentInventory } from '../../core/model/types/archive';
-import { type BackupRetentionDecision } from '../../core/backups/retention/backups';
 import { type WalRetentionDecision } from '../../core/backups/retention/wal';
 import { hasRetentionRules } from '../../core/backups/retention/pruning';
 import { summarizeBackup } from '../../core/backups/backup';
@@ -77,13 +76,6 @@ export type RetentionCatalogue = Pick<
   'systemIdentifier' | 'inUse' | 'list' | 'ids' | 'remove'
 >;
 
-export interface RetentionResult {
-  /** Whether a peer's backup would be retained here, and is therefore worth copying. */
-  readonly wouldRetain: (id: string) => boolean;
-  /** Why each backup is kept or deleted, by backup ID. */
-  readonly reasons: ReadonlyMap<string, string>;
-}
-
 interface Verdicts extends RetentionRuling {
   readonly localWal: LocalWalInventory;
   readonly listed: readonly BackupSummary[];
@@ -128,12 +120,15 @@ export class RetentionEnforcer {
     return this.#context !== null && hasRetentionRules(this.#context.rules);
   }
 
-  /** Deletes expired backups and WAL. `offered` lists the backups that only peers have. */
+  /**
+   * Deletes expired backups and WAL, and returns why each backup is kept or deleted, by its ID.
+   * `offered` lists the backups that only peers have.
+   */
   async apply(
     catalogue: RetentionCatalogue,
     offered: readonly BackupSummary[],
     run: WorkerRunContext = { signal: this.#options.signal, progress: () => undefined },
-  ): Promise<RetentionResult> {
+  ): Promise<ReadonlyMap<string, string>> {
     const verdicts = await this.#evaluate(catalogue, offered);
     const { retained, expired, backups } = verdicts;
     const obstacle = this.#logSuspension(verdicts.suspension);
@@ -152,13 +147,10 @@ export class RetentionEnforcer {
       deleted.length === 0 ? verdicts : await this.#evaluate(catalogue, offered, deleted),
       run,
     );
-    return {
-      wouldRetain: (id) => retained.some((each) => each.id === id),
-      reasons: new Map([
-        ...expired.map(describeExpired(obstacle)),
-        ...retained.map(describeRetained),
-      ]),
-    };
+    return new Map([
+      ...expired.map(({ id, because }) => [id, describeExpiry(because, obstacle)] as const),
+      ...retained.map(({ id, because }) => [id, `kept: ${because}`] as const),
+    ]);
   }
 
   /**
@@ -260,16 +252,7 @@ export class RetentionEnforcer {
   }
 }
 
-const describeRetained = ({ id, because }: BackupRetentionDecision): readonly [string, string] => [
-  id,
-  `kept: ${because}`,
-];
-
-const describeExpired =
-  (obstacle: string | null) =>
-  ({ id, because }: BackupRetentionDecision): readonly [string, string] => [
-    id,
-    obstacle === null
-      ? `will be deleted: ${because}`
-      : `expired (${because}), but deletion is suspended because ${obstacle}`,
-  ];
+const describeExpiry = (because: string, obstacle: string | null): string =>
+  obstacle === null
+    ? `will be deleted: ${because}`
+    : `expired (${because}), but deletion is suspended because ${obstacle}`;

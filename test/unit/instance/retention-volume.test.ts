@@ -192,7 +192,7 @@ describe('retention on an archive volume', () => {
 
   it('explains why each backup is kept or deleted', async () => {
     const made = await four();
-    const { reasons } = await made.retention.apply(made.catalogue, []);
+    const reasons = await made.retention.apply(made.catalogue, []);
     expect(reasons.get('d')).to.equal('kept: newest usable backup');
     expect(reasons.get('c')).to.equal('kept: required by incremental backup d');
     expect(reasons.get('b')).to.match(
@@ -265,7 +265,7 @@ describe('retention on an archive volume', () => {
       const made = await four();
       const before = names(made);
       happen(made);
-      const { reasons } = await made.retention.apply(made.catalogue, []);
+      const reasons = await made.retention.apply(made.catalogue, []);
       expect(made.folders).to.include.members(['a', 'b', 'c', 'd']);
       expect(names(made)).to.deep.equal(before);
       expect(reasons.get('a')).to.match(because);

@@ -12,7 +12,7 @@ import {
   subtractSegmentInventory,
 } from './inventory';
 import { type SegmentInventory } from '../../model/types/archive';
-import { formatSegmentName, type WalFile } from './wal-files';
+import { segmentFile, type WalFile } from './wal-files';
 import { type WalRetentionDecision } from '../retention/wal';
 import { filterSegmentsByTimelineHistory } from './lineage-segments';
 
@@ -73,11 +73,5 @@ export function* iterateMissingWalFiles(
   segmentBytes: number,
 ): Generator<WalFile> {
   for (const timeline of timelines) yield { kind: 'history', timeline };
-  for (const each of iterateSegments(segments)) {
-    yield {
-      kind: 'segment',
-      timeline: each.timeline,
-      segment: formatSegmentName(each, segmentBytes),
-    };
-  }
+  for (const each of iterateSegments(segments)) yield segmentFile(each, segmentBytes);
 }

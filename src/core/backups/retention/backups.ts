@@ -16,31 +16,13 @@ import {
   type BackupReplayRange,
   type BaseBackup,
 } from '../archive/backups';
-import { decideWalRetention, type WalRetentionInput, type WalRetentionDecision } from './wal';
+import { type WalRetentionInput } from './wal';
 import { DAY_MS } from './tiers';
-
-export interface RetentionRules {
-  /** How many of the newest usable backups to keep, or null if retention is not based on count. */
-  readonly keep: number | null;
-  /** The length of the recovery window, or null if retention is not based on age. */
-  readonly maxAgeMs: number | null;
-  /**
-   * A restore from far back abandons most backups at once. If set, they are kept until the new timeline
-   * satisfies the rules by itself, and for at least a day.
-   */
-  readonly keepsAbandoned?: true;
-}
+import { type OffSiteRetentionSpec } from '../../model/types/off-site';
 
 export interface BackupRetentionInput extends WalRetentionInput {
   /** The IDs of backups that are being restored. */
   readonly inUse: readonly string[];
-}
-
-export interface RetentionPlan {
-  /** The retention decision for each backup, ordered by stop LSN. */
-  readonly backups: readonly BackupRetentionDecision[];
-  /** One entry for each timeline that has WAL. */
-  readonly wal: readonly WalRetentionDecision[];
 }
 
 export interface BackupRetentionDecision {
@@ -52,14 +34,14 @@ export interface BackupRetentionDecision {
 }
 
 /**
- * Decides what to keep and delete, with reasons. Callers must delete a backup before its WAL, so
- * that the archive is consistent at every step.
+ * Returns a decision for each backup, ordered by stop LSN. Callers must delete a backup before its
+ * WAL, so that the archive is consistent at every step.
  */
 export function planRetention(
   archive: BackupRetentionInput,
-  rules: RetentionRules,
+  rules: OffSiteRetentionSpec,
   nowMs: number,
-): RetentionPlan {
+): readonly BackupRetentionDecision[] {
   const reach = computeReplayRanges(archive, newestTimelineHistory(archive.histories));
   const verdicts = reach.map((each) => {
     const isInUse = archive.inUse.includes(each.backup.id);
@@ -68,16 +50,11 @@ export function planRetention(
       ? decideUsableBackup(each.backup, reach, { rules, nowMs })
       : decideUnusableBackup(each, reach, { rules, nowMs });
   });
-  const backups = withChains(verdicts, archive.backups);
-  const wal = decideWalRetention(archive, {
-    kept: retainedBackups(archive.backups, backups),
-    isAnyUsable: reach.some(isUsableBackup),
-  });
-  return { backups, wal };
+  return withChains(verdicts, archive.backups);
 }
 
-interface RetentionContext {
-  readonly rules: RetentionRules;
+export interface RetentionContext {
+  readonly rules: OffSiteRetentionSpec;
   readonly nowMs: number;
 }
 
@@ -166,9 +143,9 @@ const retainedBackups = (
 ): readonly BaseBackup[] =>
   backups.filter(({ id }) => verdicts.some((each) => each.id === id && each.verdict === 'keep'));
 
-const NO_RULE = 'no retention policy is configured';
+export const NO_RULE = 'no retention policy is configured';
 
-function expiryReason({ keep, maxAgeMs }: RetentionRules): string {
+function expiryReason({ keep, maxAgeMs }: OffSiteRetentionSpec): string {
   const count = keep === null ? [] : [`exceeds the retention count of ${keep}`];
   const age =
     maxAgeMs === null

@@ -10,7 +10,12 @@ import {
   type ArchiveContents,
   describeTimelineMismatch,
 } from '../archive/backups';
-import { planRetention, type BackupRetentionDecision } from './backups';
+import {
+  NO_RULE,
+  type RetentionContext,
+  planRetention,
+  type BackupRetentionDecision,
+} from './backups';
 import { segmentNumberAtLsn } from '../archive/wal-files';
 import { decideWalRetention, type WalRetentionDecision } from './wal';
 import { type Lsn } from '../../postgres/lsn';
@@ -25,7 +30,6 @@ import { isPhysicalBackup } from '../backup';
 import { clearBackupCorruptionFlags, isBackupCorrupt } from '../damage';
 import { type BackupSummary } from '../../model/types/backup';
 import { selectTierBackups } from './tiers';
-import { type OffSiteRetentionSpec } from '../../model/types/off-site';
 import { type DatedBackup } from '../../model/protocol/off-site-report';
 
 export interface PrunableArchive extends Omit<ArchiveContents, 'backups'> {
@@ -47,7 +51,7 @@ export const hasRetentionRules = ({ keep, maxAgeMs }: RetentionSpec): boolean =>
 export function decideBackupRetention(
   archive: PrunableArchive,
   inUse: readonly string[],
-  context: { readonly rules: OffSiteRetentionSpec; readonly nowMs: number },
+  context: RetentionContext,
 ): readonly BackupRetentionDecision[] {
   const verdicts = judgeAll(archive, inUse, context);
   if (!archive.backups.some(isBackupCorrupt)) return verdicts;
@@ -73,14 +77,14 @@ export function decideBackupRetention(
 function judgeAll(
   archive: PrunableArchive,
   inUse: readonly string[],
-  { rules, nowMs }: { readonly rules: OffSiteRetentionSpec; readonly nowMs: number },
+  { rules, nowMs }: RetentionContext,
 ): readonly BackupRetentionDecision[] {
   const counted = archive.backups.filter(countsTowardRetention);
   const base = planRetention(
     { ...toRetentionInput({ ...archive, backups: counted }), inUse },
     rules,
     nowMs,
-  ).backups;
+  );
   const dumps = dumpVerdicts(counted, rules, nowMs);
   const decisions = [...base, ...dumps];
   const tiers = selectTierBackups(listTierCandidates(archive), rules);
@@ -145,7 +149,6 @@ const toRetentionInput = (archive: PrunableArchive): Parameters<typeof decideWal
 const isDamaged = ({ verification }: BackupSummary): boolean => verification?.problem != null;
 export const countsTowardRetention = (backup: BackupSummary): boolean =>
   !isDamaged(backup) && backup.isUnverified !== true;
-const NO_RULE = 'no retention policy is configured';
 const endMs = ({ stoppedAt }: BackupSummary): number => Date.parse(stoppedAt);
 
 /**

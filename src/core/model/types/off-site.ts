@@ -22,7 +22,10 @@ export interface OffSiteRetentionSpec {
   readonly daily?: number;
   readonly weekly?: number;
   readonly monthly?: number;
-  /** Set by `mergeOffSiteRetention`. See `RetentionRules`. */
+  /**
+   * A restore from far back abandons most backups at once. If set, they are kept until the new timeline
+   * satisfies the rules by itself, and for at least a day. Set by `mergeOffSiteRetention`.
+   */
   readonly keepsAbandoned?: true;
 }
 

@@ -1,47 +1,47 @@
 import { expect } from 'chai';
 import {
   computeReplayRanges,
+  isUsableBackup,
   type BackupReplayRange,
   type BaseBackup,
 } from '../../../../src/core/backups/archive/backups';
 import { subtractSegmentInventory } from '../../../../src/core/backups/archive/inventory';
 import { type SegmentInventory } from '../../../../src/core/model/types/archive';
-import {
-  planRetention,
-  type RetentionPlan,
-  type RetentionRules,
-} from '../../../../src/core/backups/retention/backups';
+import { planRetention } from '../../../../src/core/backups/retention/backups';
 import { DEFAULT_WAL_SEGMENT_BYTES } from '../../../../src/core/backups/archive/wal-files';
 import {
   findTimelineHistory,
+  newestTimelineHistory,
   type TimelineHistoryFiles,
 } from '../../../../src/core/postgres/timelines';
 import { archive, backup, HOUR_MS, timelineEnd, MORNING_MS } from './archive-world';
 import fc from '../../../support/properties';
+import { decideWalRetention } from '../../../../src/core/backups/retention/wal';
+import { type OffSiteRetentionSpec } from '../../../../src/core/model/types/off-site';
 
 interface World {
   readonly inventory: SegmentInventory;
   readonly backups: readonly BaseBackup[];
   readonly histories?: TimelineHistoryFiles;
   readonly inUse?: readonly string[];
-  readonly rules: Partial<RetentionRules>;
+  readonly rules: Partial<OffSiteRetentionSpec>;
   /** The current time, in hours after `MORNING_MS`. */
   readonly hour?: number;
 }
 
-function decide(world: World): RetentionPlan {
-  const { inventory, backups, histories = {}, inUse = [], rules, hour = 24 } = world;
-  return planRetention(
-    {
-      segmentBytes: DEFAULT_WAL_SEGMENT_BYTES,
-      inventory,
-      backups,
-      histories,
-      inUse,
-    },
-    { keep: null, maxAgeMs: null, ...rules },
-    MORNING_MS + hour * HOUR_MS,
+/** The WAL is decided as it is once the expired backups have been deleted. */
+function decide(world: World) {
+  const { inventory, histories = {}, inUse = [], rules, hour = 24 } = world;
+  const segmentBytes = DEFAULT_WAL_SEGMENT_BYTES;
+  const contents = { segmentBytes, inventory, backups: world.backups, histories, inUse };
+  const policy = { keep: null, maxAgeMs: null, ...rules };
+  const backups = planRetention(contents, policy, MORNING_MS + hour * HOUR_MS);
+  const kept = world.backups.filter(({ id }) =>
+    backups.some((each) => each.id === id && each.verdict === 'keep'),
   );
+  const ranges = computeReplayRanges(contents, newestTimelineHistory(histories));
+  const isAnyUsable = ranges.some(isUsableBackup);
+  return { backups, wal: decideWalRetention(contents, { kept, isAnyUsable }) };
 }
 
 const ALL = archive([1, 0, 30]);
