@@ -18,6 +18,7 @@ import {
   type WalFile,
   type WalSegment,
   formatSegmentName,
+  type SegmentFile,
   parseWalSegmentName,
   segmentFile,
   segmentNumberAtLsn,
@@ -45,8 +46,6 @@ interface RemainingWalContext {
   readonly checkpoint: WalEndPosition | null;
   readonly readPeerCopies: (file: SegmentFile) => Promise<readonly Buffer[]>;
 }
-
-type SegmentFile = Extract<WalFile, { kind: 'segment' }>;
 
 const list = (path: string): Promise<string[]> => readdir(path).catch(fallbackIfNotFound([]));
 
@@ -166,11 +165,7 @@ async function archiveSegment(
   segment: WalSegment,
   { store, database, walDirectory, readPeerCopies }: RemainingWalContext,
 ): Promise<boolean> {
-  const file: SegmentFile = {
-    kind: 'segment',
-    timeline: segment.timeline,
-    segment: formatSegmentName(segment, database.segmentBytes),
-  };
+  const file = segmentFile(segment, database.segmentBytes);
   if (store.has(file)) return true;
   const own =
     walDirectory === null || (await isManualTimeline(walDirectory, segment.timeline))

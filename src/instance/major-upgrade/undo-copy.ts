@@ -24,7 +24,7 @@ import {
 } from '../../adapters/postgres/tablespaces';
 import { readRecordEndLsn } from '../../adapters/postgres/wal-record';
 import {
-  formatSegmentName,
+  segmentFile,
   parseWalSegmentName,
   segmentNumberBeforeLsn,
   segmentStartLsn,
@@ -96,12 +96,7 @@ async function openWal(volume: string, segmentBytes: number) {
   const [first, last] = [segments[0], segments.at(-1)];
   if (first === undefined || last === undefined) throw incomplete('it has no WAL');
   const { timeline } = last;
-  const fileOf = (number: number) =>
-    ({
-      kind: 'segment',
-      timeline,
-      segment: formatSegmentName({ timeline, number }, segmentBytes),
-    }) as const;
+  const fileOf = (number: number) => segmentFile({ timeline, number }, segmentBytes);
   const write = async (name: string, fetch: (path: string) => Promise<boolean>): Promise<void> => {
     const temporary = join(directory, `xlogtemp.${randomUUID()}`);
     if (!(await fetch(temporary))) throw incomplete(`WAL segment ${name} was not found`);

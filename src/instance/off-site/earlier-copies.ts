@@ -29,11 +29,8 @@ export async function readEarlierCopies(
     const other = known.get(systemIdentifier) ?? found;
     known.set(systemIdentifier, other);
     await other.list(work, undefined, BACKUP_METADATA_PREFIX);
-    const { described, dumpItems, index } = other;
-    backups.push(...described.map((each) => summarizeEarlierBackup(each, systemIdentifier)));
-    // An unreadable backup may be a dump.
-    const isAllRead = described.length === index.listIds(BACKUP_METADATA_PREFIX).length;
-    if (dumpItems.length > 0 || !isAllRead) systemsWithDumps.push(systemIdentifier);
+    backups.push(...other.described.map((each) => summarizeEarlierBackup(each, systemIdentifier)));
+    if (other.mayHaveDumps) systemsWithDumps.push(systemIdentifier);
   }
   // Only a listed dump can be loaded, so other backups are omitted first.
   const rank = ({ id, method }: EarlierBackup): string => `${Number(method === 'dump')}${id}`;

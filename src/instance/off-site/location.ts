@@ -58,8 +58,7 @@ export class OffSiteLocation {
   readonly remote: OffSiteRepository;
   readonly base: string;
   readonly segmentBytes: number;
-  readonly #spoolDirectory: string;
-  readonly #throttle: OffSiteLocationOptions['throttle'];
+  readonly #options: OffSiteLocationOptions;
   readonly #descriptions = new Map<string, CataloguedBackup>();
   #archived = new ArchivedUploads();
   /** Differs from `#archived` while a listing is in progress. */
@@ -72,13 +71,12 @@ export class OffSiteLocation {
    */
   #journal: ((index: OffSiteStoreIndex) => void)[] | null = null;
 
-  constructor({ remote, base, segmentBytes, spoolDirectory, throttle }: OffSiteLocationOptions) {
-    this.remote = remote;
-    this.base = base;
-    this.segmentBytes = segmentBytes;
-    this.#spoolDirectory = spoolDirectory;
-    this.#throttle = throttle;
-    this.#index = new OffSiteStoreIndex(segmentBytes);
+  constructor(options: OffSiteLocationOptions) {
+    this.remote = options.remote;
+    this.base = options.base;
+    this.segmentBytes = options.segmentBytes;
+    this.#options = options;
+    this.#index = new OffSiteStoreIndex(options.segmentBytes);
   }
 
   /** The current index. Each listing replaces it with a new object. */
@@ -131,15 +129,19 @@ export class OffSiteLocation {
       .map(({ id }) => BACKUPS_PREFIX + id);
   }
 
+  /** An unreadable backup may be a dump. */
+  get mayHaveDumps(): boolean {
+    const isAllRead = this.described.length === this.#index.listIds(BACKUP_METADATA_PREFIX).length;
+    return this.dumpItems.length > 0 || !isAllRead;
+  }
+
   /** Finds the locations of the other system identifiers that are stored under the cluster's name. */
   async findOtherSystems({ signal, progress }: WorkerRunContext): Promise<OffSiteLocation[]> {
-    const { remote, segmentBytes } = this;
-    const shared = { remote, segmentBytes, spoolDirectory: this.#spoolDirectory };
     const cluster = this.base.slice(0, this.base.lastIndexOf('/'));
-    return (await remote.databases(cluster, signal, progress))
+    return (await this.remote.databases(cluster, signal, progress))
       .map((systemIdentifier) => `${cluster}/${systemIdentifier}`)
       .filter((base) => base !== this.base)
-      .map((base) => new OffSiteLocation({ ...shared, base, throttle: this.#throttle }));
+      .map((base) => new OffSiteLocation({ ...this.#options, base }));
   }
 
   /** With a `prefix`, the index contains only those objects. */
@@ -254,13 +256,19 @@ export class OffSiteLocation {
   }
 
   async put(part: UploadPart, bytes: Buffer, work: TransferRunContext): Promise<void> {
-    await this.#throttle(part, bytes.length, work);
+    await this.#options.throttle(part, bytes.length, work);
     work.signal.throwIfAborted();
     await this.remote.putPart(this.base, part, bytes, work.signal);
     const stored = { ...part, bytes: bytes.length };
     this.#change(part.item, (index) => index.add(stored, 'current'));
     work.progress();
     work.stored?.();
+  }
+
+  /** Writes an object whose name holds its information. See `isMarkerObject`. */
+  async putMarker(item: string, content: string, work: TransferRunContext): Promise<void> {
+    const part = { item, run: this.remote.newRun(), index: 0, isLast: true };
+    await this.put(part, Buffer.from(content), work);
   }
 
   /**
@@ -330,8 +338,8 @@ export class OffSiteLocation {
   }
 
   async #verifyWal(run: FileUpload, work: WorkerRunContext): Promise<void> {
-    const path = join(this.#spoolDirectory, `${run.id}.verify`);
-    await mkdir(this.#spoolDirectory, { recursive: true, mode: 0o700 });
+    const path = join(this.#options.spoolDirectory, `${run.id}.verify`);
+    await mkdir(this.#options.spoolDirectory, { recursive: true, mode: 0o700 });
     try {
       await writeFile(path, this.read(run, work), { mode: 0o600 });
       await verifyDownloadedWalChecksum(run.item, path);

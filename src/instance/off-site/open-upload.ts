@@ -143,7 +143,9 @@ export class OpenSegmentUploader {
 
   /** The open segments that may contain WAL that can be read only with an old key. */
   get oldKeyEntries(): readonly string[] {
-    return [...this.#location.index.open].filter((entry) => this.#needsOldKey(entry));
+    return [...this.#location.index.open].filter(
+      (entry) => this.#listOldKeyUploads(entry).length > 0,
+    );
   }
 
   /** Returns the upload of an open segment that is known to contain the most WAL. */
@@ -178,9 +180,7 @@ export class OpenSegmentUploader {
 
   /** Records that an upload has at most `bytes` of WAL, for a restore that cannot read it. */
   async markReplaced(run: FileUpload, bytes: number, work: WorkerRunContext): Promise<void> {
-    const item = formatReplacementMarker(run, bytes);
-    const part = { item, run: this.#location.remote.newRun(), index: 0, isLast: true };
-    await this.#location.put(part, Buffer.alloc(0), work);
+    await this.#location.putMarker(formatReplacementMarker(run, bytes), '', work);
   }
 
   /** The store may refuse to delete these uploads, and a later restore may lack their key. */
@@ -191,10 +191,6 @@ export class OpenSegmentUploader {
       if (length === 0 || length > bytes || hasUnknownLength(run)) continue;
       await this.markReplaced(run, length, work);
     }
-  }
-
-  #needsOldKey(entry: string): boolean {
-    return this.#listOldKeyUploads(entry).length > 0;
   }
 
   /** Omits the uploads that have been marked as replaced. */

@@ -10,7 +10,7 @@ import { type OffSiteRepositoryOptions } from '../../adapters/stores/off-site-re
 import { type RestoreRequest } from '../../core/backups/archive/choose-backup';
 import { iterateSegments, containsSegment } from '../../core/backups/archive/inventory';
 import {
-  formatSegmentName,
+  segmentFile,
   formatWalFileName,
   type WalFile,
   parseWalSegmentName,
@@ -289,12 +289,7 @@ export class RecalledFiles {
       await this.#options.archive.put(file, open.path);
     }
     for (const each of iterateSegments(source.inventory)) {
-      if (each.timeline > timeline) continue;
-      await move({
-        kind: 'segment',
-        timeline: each.timeline,
-        segment: formatSegmentName(each, segmentBytes),
-      });
+      if (each.timeline <= timeline) await move(segmentFile(each, segmentBytes));
     }
     if (extendsTimeline !== undefined) await this.#options.archive.putUnfinished(null, source);
   }

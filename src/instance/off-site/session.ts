@@ -255,13 +255,7 @@ export class OffSiteSession {
       });
     }
     if (clusterUid !== null) {
-      const part = {
-        item: OWNER_MARKER_PREFIX + clusterUid,
-        run: location.remote.newRun(),
-        index: 0,
-        isLast: true,
-      };
-      await location.put(part, Buffer.alloc(0), work);
+      await location.putMarker(OWNER_MARKER_PREFIX + clusterUid, '', work);
     }
     this.#isOwner = true;
   }

@@ -184,8 +184,7 @@ async function markBackupsWithoutWal(
     const isBelow =
       segmentNumberAtLsn(startLsn, location.segmentBytes) < (floors.get(timeline) ?? 0);
     if (!isBelow || location.index.runs(item).length > 0) continue;
-    const part = { item, run: location.remote.newRun(), index: 0, isLast: true };
-    await location.put(part, Buffer.from(id), work);
+    await location.putMarker(item, id, work);
   }
 }
 

@@ -7,7 +7,7 @@ import {
   subtractSegmentInventory,
 } from '../../core/backups/archive/inventory';
 import { formatStoredWalFileName } from '../../core/backups/archive/stored-files';
-import { formatSegmentName, segmentNumberAtLsn } from '../../core/backups/archive/wal-files';
+import { segmentFile, segmentNumberAtLsn } from '../../core/backups/archive/wal-files';
 import { formatSystemChange } from '../../core/backups/earlier-systems/history';
 import {
   formatRemoteWalName,
@@ -63,11 +63,7 @@ export class UpgradeHistoryUploader {
       const item = SYSTEM_CHANGE_PREFIX + name;
       if (location.index.runs(item).length > 0) continue;
       // Earlier releases regard an empty object of an unknown kind as damaged.
-      await location.put(
-        { item, run: location.remote.newRun(), index: 0, isLast: true },
-        Buffer.from(name),
-        work,
-      );
+      await location.putMarker(item, name, work);
     }
     const due = await this.#listChangedArchives();
     if (due.size === 0) return;
@@ -119,11 +115,7 @@ export class UpgradeHistoryUploader {
     );
     const writer = new MultipartUploader(other);
     for (const each of iterateSegments(subtractSegmentInventory(needed, other.index.inventory))) {
-      const file = store.locate({
-        kind: 'segment',
-        timeline: each.timeline,
-        segment: formatSegmentName(each, segmentBytes),
-      });
+      const file = store.locate(segmentFile(each, segmentBytes));
       if (file === null || !(await store.verify(file.stored))) continue;
       await writer.write(formatRemoteWalName(file.stored), createReadStream(file.path), work);
     }

@@ -9,11 +9,7 @@ import {
   subtractSegmentInventory,
 } from '../../core/backups/archive/inventory';
 import { type StoredWalFile } from '../../core/backups/archive/stored-files';
-import {
-  formatSegmentName,
-  formatWalFileName,
-  type WalSegment,
-} from '../../core/backups/archive/wal-files';
+import { segmentFile, formatWalFileName } from '../../core/backups/archive/wal-files';
 import { errorMessage, hasErrorCode, OperatingError } from '../../core/base/errors';
 import { formatRemoteWalName } from '../../core/backups/off-site/items';
 import { isUploadReadable } from '../../core/backups/off-site/store-index';
@@ -144,7 +140,8 @@ export class WalUploader {
     work: TransferRunContext,
     previous: Transfer | undefined,
   ): Promise<void> {
-    const file = 'file' in item ? item.file : locateSegment(item.segment, archive);
+    const file =
+      'file' in item ? item.file : archive.locate(segmentFile(item.segment, archive.segmentBytes));
     if (file === null || this.#isStored(file.stored) || this.#deferred.has(file.path)) {
       // There is no I/O to wait for, and retention may have deleted many queued files.
       await nextTurn(undefined, { signal: work.signal });
@@ -224,22 +221,12 @@ export class WalUploader {
     queue.addSegments(subtractSegmentInventory(archive.inventory, inventory));
     const common = intersectSegmentInventories(archive.inventory, inventory);
     await forEachWithYield(iterateSegments(common), work, (segment) => {
-      const file = locateSegment(segment, archive);
+      const file = archive.locate(segmentFile(segment, archive.segmentBytes));
       if (file !== null && !this.#isStored(file.stored)) queue.add({ segment });
     });
     return queue;
   }
 }
-
-const locateSegment = (
-  segment: WalSegment,
-  { locate, segmentBytes }: WalArchiveReader,
-): WalFileLocation | null =>
-  locate({
-    kind: 'segment',
-    timeline: segment.timeline,
-    segment: formatSegmentName(segment, segmentBytes),
-  });
 
 async function* contentOf(path: string): AsyncGenerator<Buffer> {
   try {

@@ -26,7 +26,7 @@ type Dependencies = ActionDependencies<'archive' | 'environment' | 'log' | 'stat
 type Place = 'local' | 'off-site';
 
 interface Archives {
-  list(system: string): Promise<{ backups: readonly CataloguedBackup[]; isAllRead: boolean }>;
+  list(system: string): Promise<{ backups: readonly CataloguedBackup[]; mayHaveDumps: boolean }>;
   remove(system: Permitted<string>): Promise<void>;
 }
 
@@ -99,11 +99,11 @@ export class EarlierArchiveExpiry {
       summarizeBackup(each),
     );
     for (const retired of this.#expired(place)) {
-      const earlier = await archives.list(retired.systemIdentifier);
+      const { mayHaveDumps } = await archives.list(retired.systemIdentifier);
       const { rules, offSiteRules = rules } = this.#context;
       const ruling = ruleOnEarlierArchive({
         retired,
-        mayHaveDumps: !earlier.isAllRead || earlier.backups.some(({ method }) => method === 'dump'),
+        mayHaveDumps,
         current: { ...wal, histories: wal.histories(), backups },
         rules: place === 'local' ? rules : offSiteRules,
         clocks: readClocks(this.#context),
@@ -122,7 +122,8 @@ export class EarlierArchiveExpiry {
     return {
       list: async (systemIdentifier) => {
         const { backups, broken } = await BackupCatalogue.view({ volume, systemIdentifier }).list();
-        return { backups, isAllRead: broken.length === 0 };
+        const mayHaveDumps = broken.length > 0 || backups.some(({ method }) => method === 'dump');
+        return { backups, mayHaveDumps };
       },
       remove: async (systemIdentifier) => {
         // After the rename, a partly deleted archive is never mistaken for a restorable one.
@@ -156,11 +157,7 @@ export class EarlierArchiveExpiry {
           throttle: () => Promise.resolve(),
         });
         await location.list(work, undefined, BACKUP_METADATA_PREFIX);
-        const { described: backups, index } = location;
-        return {
-          backups,
-          isAllRead: backups.length === index.listIds(BACKUP_METADATA_PREFIX).length,
-        };
+        return { backups: location.described, mayHaveDumps: location.mayHaveDumps };
       },
       remove: async (system) => {
         const base = partOf(system, `${cluster}/${system}`);

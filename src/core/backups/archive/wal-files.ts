@@ -95,7 +95,9 @@ export function formatSegmentName({ timeline, number }: WalSegment, segmentBytes
 export const segmentNameAtLsn = (timeline: number, lsn: Lsn, segmentBytes: number): string =>
   formatSegmentName({ timeline, number: segmentNumberAtLsn(lsn, segmentBytes) }, segmentBytes);
 
-export const segmentFile = (segment: WalSegment, segmentBytes: number): WalFile => ({
+export type SegmentFile = Extract<WalFile, { kind: 'segment' }>;
+
+export const segmentFile = (segment: WalSegment, segmentBytes: number): SegmentFile => ({
   kind: 'segment',
   timeline: segment.timeline,
   segment: formatSegmentName(segment, segmentBytes),

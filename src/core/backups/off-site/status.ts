@@ -1,7 +1,6 @@
 /** Computes the status of the off-site copy and evaluates the OffSiteCopy condition. */
 import { selectBaseBackups } from '../archive/backups';
 import { PROTOCOL_0_2_0, type OffSiteReport } from '../../model/protocol';
-import { formatDuration } from '../../base/quantities';
 import { type ServerView, type ClusterView } from '../../model/situation';
 import { hasPlaceholder } from '../../swarm/storage/archive-disk';
 import { hasServiceDrifted } from '../../swarm/services/drift';
@@ -14,6 +13,7 @@ import {
   type StoredOffSite,
 } from '../../model/protocol/off-site-report';
 import { type Reason } from '../../base/reasons';
+import { formatRoundedDuration } from '../../model/evidence';
 
 /** The status of the off-site copy. Operators older than 0.3.0 omit the optional fields. */
 export interface OffSiteStatus {
@@ -222,7 +222,7 @@ const withRecentError = (
 
 function failureOf(server: string, { problem }: OffSiteReport): OffSiteProblem | null {
   if (problem === null || problem.forMs < FAILING_AFTER_MS) return null;
-  const because = `off-site uploads from ${server} have been failing for ${duration(problem.forMs)}: ${problem.message}`;
+  const because = `off-site uploads from ${server} have been failing for ${formatRoundedDuration(problem.forMs)}: ${problem.message}`;
   return { reason: problem.reason, because };
 }
 
@@ -233,7 +233,7 @@ function findStoreProblem(
 ): OffSiteProblem | null {
   const { obstacle, restorableUntil } = store;
   if (isStale(store)) {
-    const because = `the list of objects in the off-site store was last refreshed ${duration(store.listingAgeMs)} ago`;
+    const because = `the list of objects in the off-site store was last refreshed ${formatRoundedDuration(store.listingAgeMs)} ago`;
     return { reason: 'ListingStale', because };
   }
   if (obstacle !== null) {
@@ -255,7 +255,7 @@ function findStoreProblem(
     const because = `the off-site store has lost an older recovery point: ${loss ?? ''}`;
     return loss === undefined ? null : { reason: 'RecoveryPointLost', because };
   }
-  const because = `the off-site copy may be missing commits from the last ${duration(behindMs)}`;
+  const because = `the off-site copy may be missing commits from the last ${formatRoundedDuration(behindMs)}`;
   return { reason: 'FarBehind', because };
 }
 
@@ -292,8 +292,6 @@ const unknown = (reason: Reason, because: string): OffSiteProblem => ({
   because,
   isUnknown: true,
 });
-
-const duration = (ms: number): string => formatDuration(Math.round(ms / 1000) * 1000);
 
 /** Returns the uploader's view of the store, or null unless it is known and recent. */
 export function findOffSiteStore(view: ClusterView): OffSiteStoreReport | null {
