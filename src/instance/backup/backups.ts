@@ -25,7 +25,7 @@ import { type WorkerSupervisor } from '../workers/supervisor';
 import { type Worker, type WorkerRunContext } from '../workers/worker';
 import { AwaitableWorker } from './awaitable-worker';
 import { BackupCatalogue, type BackupListing } from './catalogue';
-import { type BackupFileHandle } from './copies';
+import { type BackupFileHandle } from './sender';
 import { BackupIntegrityChecker } from './integrity';
 import { DumpLoader, type DumpLoaderOptions } from './dump-loader';
 import { PeerBackups, type PeerBackupClient } from './peer-backups';
@@ -175,11 +175,11 @@ export class BackupManager {
   }
 
   async files(id: string, scope: FileListScope = 'all'): Promise<BackupFileList> {
-    return await (await this.#open()).peerBackups.copies.files(id, scope);
+    return await (await this.#open()).peerBackups.sender.files(id, scope);
   }
 
   async openFile(id: string, path: string, offset = 0): Promise<BackupFileHandle | null> {
-    return await (await this.#open()).peerBackups.copies.open(id, path, offset);
+    return await (await this.#open()).peerBackups.sender.open(id, path, offset);
   }
 
   // ── for readers of a backup ──────────────────────────────────────────────────────────────

@@ -2,24 +2,19 @@
  * Copies backups between servers, so that they survive the loss of a disk. The receiver requests
  * each file separately and keeps only verified data.
  */
-import { constants } from 'node:fs';
-import { mkdir, open, readFile, realpath, rename } from 'node:fs/promises';
-import { dirname, join, sep } from 'node:path';
-import { type Readable } from 'node:stream';
+import { mkdir, readFile, rename } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { forEachConcurrently } from '../../adapters/concurrently';
-import { type BackupFileRequest } from '../../adapters/control/peer-client';
-import { fallbackIfNotFound } from '../../adapters/files/missing';
+import { type PeerClient } from '../../adapters/control/peer-client';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { RetryWindow } from '../../adapters/retry-window';
 import { type Backup, type CataloguedBackup } from '../../core/model/types/backup';
 import { parseBackupMetadata } from '../../core/backups/backup-json';
-import { isSafeRelativePath } from '../../core/backups/names';
 import {
   totalFileBytes,
   validateBackupFileList,
   type BackupFileEntry,
-  type FileListScope,
   type BackupFileList,
 } from '../../core/backups/file-list';
 import { errorMessage, OperatingError } from '../../core/base/errors';
@@ -29,27 +24,12 @@ import {
   type BackupCatalogue,
   type BackupPin,
 } from './catalogue';
-import { verifyFileChecksum, verifyChecksumWhileStreaming } from './checksums';
+import { verifyFileChecksum } from './checksums';
 import { downloadFile } from './download-file';
-import { hashFiles } from './list-files';
 import { parseFileList } from './file-list-json';
 import { requireDiskSpace } from './disk-space';
 
-/** The requests that can be sent to a peer. Both methods throw if the peer does not respond. */
-export interface BackupPeers {
-  /**
-   * Requests a backup's file list from the peer. The response only needs to list the backup's
-   * metadata files.
-   */
-  listFiles(peer: string, id: string, signal: AbortSignal): Promise<unknown>;
-  /** Opens a download stream for one file of the peer's backup. */
-  openFile(peer: string, file: BackupFileRequest, signal: AbortSignal): Promise<Readable>;
-}
-
-export interface BackupFileHandle {
-  readonly bytes: number;
-  readonly stream: Readable;
-}
+export type BackupPeers = Pick<PeerClient, 'listBackupFiles' | 'openBackupFile'>;
 
 export interface BackupPullOptions {
   readonly peer: string;
@@ -59,84 +39,15 @@ export interface BackupPullOptions {
   readonly onProgress?: () => void;
 }
 
-const READ_BYTES_MAX = 1024 * 1024;
-
 export class BackupCopier {
   readonly #catalogue: BackupCatalogue;
   readonly #peers: BackupPeers;
-  readonly #onSuspect: (id: string) => void;
   /** The tail of the queue that serializes copy operations. */
   #last: Promise<unknown> = Promise.resolve();
 
-  /**
-   * `onSuspect` is called if a local backup appears to be damaged while it is being sent to a peer
-   * or to off-site storage.
-   */
-  constructor(
-    catalogue: BackupCatalogue,
-    peers: BackupPeers,
-    onSuspect: (id: string) => void = () => undefined,
-  ) {
-    this.#onSuspect = onSuspect;
+  constructor(catalogue: BackupCatalogue, peers: BackupPeers) {
     this.#catalogue = catalogue;
     this.#peers = peers;
-  }
-
-  /**
-   * Lists a backup's files. Unless `scope` is `all`, only the two metadata files are listed, which
-   * is enough for a peer to fetch and verify the rest.
-   */
-  async files(id: string, scope: FileListScope = 'all'): Promise<BackupFileList> {
-    const lease = await this.#catalogue.lease(id);
-    try {
-      const directory = lease.chain[0]?.directory ?? '';
-      const { directories, files } =
-        scope === 'all' ? await this.#catalogue.readFileList(id) : { directories: [], files: [] };
-      const signal = new AbortController().signal;
-      const own = await hashFiles(
-        directory,
-        [BACKUP_FILE_LIST_FILENAME, BACKUP_METADATA_FILE],
-        signal,
-      );
-      return { directories, files: [...files, ...own.values()] };
-    } catch (error) {
-      this.#onSuspect(id);
-      throw error;
-    } finally {
-      lease.release();
-    }
-  }
-
-  /**
-   * Opens a file, or returns null if `files` does not list it. The stream starts at `offset`,
-   * and leases the backup until it closes.
-   */
-  async open(id: string, path: string, offset = 0): Promise<BackupFileHandle | null> {
-    if (!isSafeRelativePath(path)) return null;
-    const lease = await this.#catalogue.lease(id);
-    try {
-      const directory = lease.chain[0]?.directory ?? '';
-      const opened = [BACKUP_FILE_LIST_FILENAME, BACKUP_METADATA_FILE].includes(path)
-        ? await openInside(directory, path, offset)
-        : await this.#openListed(id, path, offset);
-      if (opened === null) lease.release();
-      else opened.stream.once('close', () => lease.release());
-      return opened;
-    } catch (error) {
-      lease.release();
-      throw error;
-    }
-  }
-
-  async #openListed(id: string, path: string, offset: number): Promise<BackupFileHandle | null> {
-    const file = await this.#catalogue.findFileEntry(id, path);
-    if (file === null) return null;
-    const opened = await openInside(this.#catalogue.folderOf(id), path, offset);
-    const suspect = (): void => this.#onSuspect(id);
-    if (opened?.bytes !== file.bytes - offset) suspect();
-    // Only the receiver can verify a resumed transfer.
-    if (opened === null || offset > 0) return opened;
-    return { ...opened, stream: verifyChecksumWhileStreaming(opened.stream, file.sha256, suspect) };
   }
 
   /**
@@ -182,7 +93,9 @@ export class BackupCopier {
   async describe(peer: string, id: string, signal: AbortSignal): Promise<Backup> {
     return this.#parseMetadata(
       id,
-      await text(await this.#peers.openFile(peer, { id, path: BACKUP_METADATA_FILE }, signal)),
+      await text(
+        await this.#peers.openBackupFile(peer, { id, path: BACKUP_METADATA_FILE }, signal),
+      ),
     );
   }
 
@@ -244,7 +157,7 @@ export class BackupCopier {
   }
 
   async #signedList({ peer, id, signal }: BackupPullOptions): Promise<BackupFileList> {
-    const list = validateBackupFileList(await this.#peers.listFiles(peer, id, signal));
+    const list = validateBackupFileList(await this.#peers.listBackupFiles(peer, id, signal));
     if (typeof list === 'string') {
       throw damagedCopyError(`the backup's file list is invalid: ${list}`);
     }
@@ -318,7 +231,7 @@ export class BackupCopier {
   ): Promise<void> {
     await downloadFile(join(directory, file.path), file, {
       openSource: async (offset, limit) =>
-        await this.#peers.openFile(peer, { id, path: file.path, offset }, limit),
+        await this.#peers.openBackupFile(peer, { id, path: file.path, offset }, limit),
       retries,
       signal,
       onProgress,
@@ -352,22 +265,6 @@ export class BackupCopier {
     const message = `parent backup ${parent} has not been copied to this server`;
     throw new OperatingError('refused', 'ParentMissing', message);
   }
-}
-
-/** Opens a file below `directory`. Returns null if it is missing or its path contains a symlink. */
-export async function openInside(
-  directory: string,
-  path: string,
-  start: number,
-): Promise<BackupFileHandle | null> {
-  const real = await realpath(join(directory, path)).catch(fallbackIfNotFound(null));
-  if (real !== join(await realpath(directory), path) || real.endsWith(sep)) return null;
-  const file = await open(real, constants.O_RDONLY | constants.O_NOFOLLOW);
-  const bytes = Math.max(0, (await file.stat()).size - start);
-  // Limit the buffer to the file size, because every read allocates a buffer and most database
-  // files are small.
-  const highWaterMark = Math.min(Math.max(bytes, 1), READ_BYTES_MAX);
-  return { bytes, stream: file.createReadStream({ start, highWaterMark }) };
 }
 
 const damagedCopyError = (because: string): OperatingError =>

@@ -9,12 +9,10 @@ import { errorMessage, OperatingError } from '../../core/base/errors';
 import { WORKER_FAILED_CODE } from '../../core/model/workers';
 import { type WorkerRunContext } from '../workers/worker';
 import { type BackupCatalogue } from './catalogue';
-import { BackupCopier } from './copies';
+import { BackupCopier, type BackupPeers } from './copies';
+import { BackupSender } from './sender';
 
-export type PeerBackupClient = Pick<
-  PeerClient,
-  'listBackups' | 'listBackupFiles' | 'openBackupFile'
->;
+export type PeerBackupClient = BackupPeers & Pick<PeerClient, 'listBackups'>;
 
 export interface PeerBackupsOptions {
   readonly peers: PeerBackupClient;
@@ -37,7 +35,8 @@ interface Offer {
 const REQUEST_TIMEOUT_MS = 15_000;
 
 export class PeerBackups {
-  readonly copies: BackupCopier;
+  readonly sender: BackupSender;
+  readonly #copier: BackupCopier;
   readonly #catalogue: BackupCatalogue;
   readonly #options: PeerBackupsOptions;
   /** The backups available from each peer, oldest first. */
@@ -46,15 +45,8 @@ export class PeerBackups {
   constructor(catalogue: BackupCatalogue, options: PeerBackupsOptions) {
     this.#catalogue = catalogue;
     this.#options = options;
-    const { peers } = options;
-    this.copies = new BackupCopier(
-      catalogue,
-      {
-        listFiles: (peer, id, signal) => peers.listBackupFiles(peer, id, signal),
-        openFile: (peer, file, signal) => peers.openBackupFile(peer, file, signal),
-      },
-      options.onSuspect,
-    );
+    this.#copier = new BackupCopier(catalogue, options.peers);
+    this.sender = new BackupSender(catalogue, options.onSuspect);
   }
 
   /** The backups that the last scan found on peers but not locally, without duplicates. */
@@ -92,7 +84,7 @@ export class PeerBackups {
       if (!isWanted(id) || (await this.#catalogue.ids()).includes(id)) continue;
       offer.attempts += 1;
       try {
-        await this.copies.pull({ peer, id, signal, onProgress: progress });
+        await this.#copier.pull({ peer, id, signal, onProgress: progress });
       } catch (error) {
         const failure = collectPeerFailure(`copy backup ${id} from ${peer}`, error);
         failures.set(id, [...(failures.get(id) ?? []), ...failure]);
@@ -130,7 +122,7 @@ export class PeerBackups {
           this.#options.peers.listBackups(peer, this.#catalogue.systemIdentifier, limit),
         );
         if (!ids.includes(id)) continue;
-        await this.copies.repair({ peer, id, signal, onProgress: progress });
+        await this.#copier.repair({ peer, id, signal, onProgress: progress });
         this.#options.log.info("Repaired a damaged backup using a peer's copy", { id, peer });
         await this.#options.onCopied();
         return [];
@@ -154,7 +146,7 @@ export class PeerBackups {
       });
     const describe = async (id: string): Promise<Offer | null> =>
       await request(`read the metadata for backup ${id} from ${peer}`, async (limit) => {
-        const backup = await this.copies.describe(peer, id, limit);
+        const backup = await this.#copier.describe(peer, id, limit);
         progress();
         return { peer, backup: summarizeBackup({ ...backup, verification: null }), attempts: 0 };
       });

@@ -113,8 +113,9 @@ function createCopier(download: Download): BackupCopier {
   const { peers, peer, catalogue } = download;
   const { systemIdentifier } = catalogue;
   return new BackupCopier(catalogue, {
-    listFiles: (_, id) => request(download, 'backup', { id }),
-    openFile: (_, file, limit) => peers.openEarlierFile(peer, { ...file, systemIdentifier }, limit),
+    listBackupFiles: (_, id) => request(download, 'backup', { id }),
+    openBackupFile: (_, file, limit) =>
+      peers.openEarlierFile(peer, { ...file, systemIdentifier }, limit),
   });
 }
 

@@ -15,7 +15,7 @@ import {
 } from '../../core/backups/earlier-systems/archive-files';
 import { assertSupportedArchiveFormat } from '../archive/format-file';
 import { BackupCatalogue, type BackupCatalogueOptions } from '../backup/catalogue';
-import { BackupCopier, openInside, type BackupFileHandle } from '../backup/copies';
+import { BackupSender, openInside, type BackupFileHandle } from '../backup/sender';
 import { BackupIntegrityChecker } from '../backup/integrity';
 import { hashFiles } from '../backup/list-files';
 
@@ -25,12 +25,8 @@ const listNames = async (path: string): Promise<readonly string[]> =>
 const isCopiedFile = (path: string): boolean =>
   isCopiedFolder(dirname(path)) && isCopiedFileName(basename(path));
 
-const refuseDownload = (): never => {
-  throw new Error('a reader cannot download backups');
-};
-
 export class EarlierArchiveReader implements EarlierArchivePort {
-  readonly backups: BackupCopier;
+  readonly backups: BackupSender;
   readonly #catalogue: BackupCatalogue;
   readonly #log: Log;
   readonly #checking = new Set<string>();
@@ -38,8 +34,7 @@ export class EarlierArchiveReader implements EarlierArchivePort {
   constructor(options: BackupCatalogueOptions, log: Log) {
     this.#catalogue = BackupCatalogue.view(options);
     this.#log = log;
-    const peers = { listFiles: refuseDownload, openFile: refuseDownload };
-    this.backups = new BackupCopier(this.#catalogue, peers, (id) => void this.#check(id));
+    this.backups = new BackupSender(this.#catalogue, (id) => void this.#check(id));
   }
 
   async contents(): Promise<EarlierArchiveContents> {

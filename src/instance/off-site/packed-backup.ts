@@ -10,7 +10,7 @@ import { extract, pack, type Headers, type Pack } from 'tar-stream';
 import { isSafeRelativePath } from '../../core/backups/names';
 import { type BackupFileEntry, type BackupFileList } from '../../core/backups/file-list';
 import { OperatingError } from '../../core/base/errors';
-import { type BackupFileHandle } from '../backup/copies';
+import { type BackupFileHandle } from '../backup/sender';
 import { parseTarArchivePath } from '../../core/backups/tar-archives';
 import { computeDigest } from '../../adapters/thread-hash';
 

@@ -29,6 +29,7 @@ import {
 import { eventually } from '../../support/eventually';
 import { failureOf } from '../../support/failure';
 import { permit } from '../../../src/core/backups/retention/permit';
+import { BackupSender } from '../../../src/instance/backup/sender';
 
 const SYSTEM = '7575';
 
@@ -246,7 +247,7 @@ describe('the backup catalogue', () => {
     let peerVolume: string;
     let own: BackupCatalogue;
     let copies: BackupCopier;
-    let served: BackupCopier;
+    let served: BackupSender;
     /** Simulates corruption or a failure during the transfer. */
     let spoil: (path: string, bytes: Buffer) => Buffer | Error;
     let asked: string[];
@@ -259,11 +260,11 @@ describe('the backup catalogue', () => {
       own = await BackupCatalogue.open({ volume: peerVolume, systemIdentifier: SYSTEM });
       [spoil, asked, forged] = [(_, bytes): Buffer => bytes, [], null];
       const peers: BackupPeers = {
-        listFiles: async (_, id) => {
+        listBackupFiles: async (_, id) => {
           const list = await served.files(id);
           return forged === null ? list : forged(list);
         },
-        openFile: async (_, { id, path, offset }) => {
+        openBackupFile: async (_, { id, path, offset }) => {
           asked.push(path);
           const opened = await served.open(id, path, offset);
           if (opened === null) throw new Error(`no ${path}`);
@@ -273,7 +274,7 @@ describe('the backup catalogue', () => {
           return Readable.from([bytes.subarray(0, 3), bytes.subarray(3)]);
         },
       };
-      served = new BackupCopier(catalogue, peers);
+      served = new BackupSender(catalogue, () => undefined);
       copies = new BackupCopier(own, peers);
     });
 
@@ -307,13 +308,9 @@ describe('the backup catalogue', () => {
     it('read the file list only once', async () => {
       await put('a');
       const open = async (path: string): Promise<string> => {
-        const opened = await new BackupCopier(catalogue, { listFiles: ask, openFile: ask }).open(
-          'a',
-          path,
-        );
+        const opened = await new BackupSender(catalogue, () => undefined).open('a', path);
         return opened === null ? 'none' : await text(opened.stream);
       };
-      const ask = (): never => expect.fail('unexpected peer request');
       const first = await open('data/PG_VERSION');
       writeFileSync(at('backups/a/files.json'), 'read again');
       expect(await open('data/PG_VERSION')).to.equal(first);
@@ -345,8 +342,8 @@ describe('the backup catalogue', () => {
         if (bytes.length > 1) throw new Error('reset');
       }
       const fragile = new BackupCopier(own, {
-        listFiles: async (_, id) => await served.files(id),
-        openFile: async (_, { id, path, offset = 0 }) => {
+        listBackupFiles: async (_, id) => await served.files(id),
+        openBackupFile: async (_, { id, path, offset = 0 }) => {
           const { stream } = (await served.open(id, path, offset))!;
           if (path !== 'data/PG_VERSION') return stream;
           offsets.push(offset);
