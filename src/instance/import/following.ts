@@ -25,10 +25,9 @@ import {
   advanceOutdatedSequences,
   markSequencesOutdated,
 } from '../../adapters/postgres/import/sequences';
-import { SessionFactory, type SqlSession } from '../../adapters/postgres/import/session';
+import { type SqlSession } from '../../adapters/postgres/import/session';
 import { type ImportReport } from '../../core/model/types/import';
 import { RESTART_HINT, type SourceContext } from './cutover';
-import { readImportManifest } from './manifest';
 
 export type ImportProgress = Omit<ImportReport, 'notes' | 'order'>;
 export type TargetContext = Omit<SourceContext, 'address' | 'getRecentError'>;
@@ -136,14 +135,6 @@ function describeInactiveSlot(
     : { state: 'working', message: `starting to replicate database ${database}` };
 }
 
-async function detachSubscriptions({ sessions, machine, followed }: TargetContext): Promise<void> {
-  for (const { database, name } of followed.databases) {
-    const target = await sessions.openTarget(machine, database);
-    await detachSubscription(target, name);
-    target.close();
-  }
-}
-
 async function listSubscribedDatabases({
   sessions,
   machine,
@@ -183,31 +174,8 @@ export async function removeSubscriptions(context: TargetContext): Promise<void>
 }
 
 /** Whether the data has a subscription of its import. This also works on a standby. */
-export async function hasLeftoverImport(
-  directory: string,
-  machine: TargetContext['machine'],
-  signal: AbortSignal,
-): Promise<boolean> {
-  const { followed } = await readImportManifest(directory);
-  if (followed === undefined) return false;
-  return await SessionFactory.use(
-    signal,
-    async (sessions) => (await listSubscribedDatabases({ sessions, machine, followed })).length > 0,
-  );
-}
-
-/** A standby that missed the end of an import can still be promoted, and then receives no order. */
-export async function removeLeftoverImport(
-  directory: string,
-  machine: TargetContext['machine'],
-  signal: AbortSignal,
-): Promise<void> {
-  const { followed } = await readImportManifest(directory);
-  if (followed === undefined) return;
-  await SessionFactory.use(signal, async (sessions) => {
-    await removeSubscriptions({ sessions, machine, followed });
-  });
-}
+export const hasSubscriptions = async (context: TargetContext): Promise<boolean> =>
+  (await listSubscribedDatabases(context)).length > 0;
 
 export async function dropSlots(control: SqlSession, { followed }: TargetContext): Promise<void> {
   await terminateCutoverSession(control, followed.databases, null);
@@ -221,7 +189,7 @@ export async function dropSlots(control: SqlSession, { followed }: TargetContext
  */
 export async function cancelFollowing(context: SourceContext): Promise<void> {
   const { sessions, address, followed } = context;
-  await detachSubscriptions(context);
+  await inSubscribedDatabases(context, detachSubscription);
   const control = await openControlSession(context);
   await terminateCutoverSession(control, followed.databases, null);
   await reopenSource(control, followed.databases, true);

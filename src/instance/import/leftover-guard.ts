@@ -2,11 +2,13 @@
  * Keeps clients away from data that still follows an import's source although the import is over. A
  * standby that missed the cutover has such data, and a user can force its promotion.
  */
+import { SessionFactory } from '../../adapters/postgres/import/session';
 import { closeForImport } from '../../core/migration/import/settings';
 import { type ServerEnvironment } from '../../core/databases/settings';
 import { type Assignment, type InstanceSettings } from '../../core/model/protocol';
 import { type AssignmentUpdate } from '../instance-component';
-import { hasLeftoverImport, removeLeftoverImport } from './following';
+import { hasSubscriptions, removeSubscriptions } from './following';
+import { readImportManifest } from './manifest';
 
 export class LeftoverImportGuard {
   readonly #directory: string;
@@ -57,9 +59,15 @@ export class LeftoverImportGuard {
   async run(signal: AbortSignal): Promise<void> {
     const duty = this.#duty;
     if (duty?.isDue !== true) return;
-    if (duty.kind === 'remove') await removeLeftoverImport(this.#directory, this.#machine, signal);
-    this.#hasLeftover =
-      duty.kind === 'check' && (await hasLeftoverImport(this.#directory, this.#machine, signal));
+    const { followed } = await readImportManifest(this.#directory);
+    this.#hasLeftover = await SessionFactory.use(signal, async (sessions) => {
+      if (followed === undefined) return false;
+      const context = { sessions, machine: this.#machine, followed };
+      if (duty.kind === 'check') return await hasSubscriptions(context);
+      // A standby that missed the end of an import can still be promoted, and then receives no order.
+      await removeSubscriptions(context);
+      return false;
+    });
     duty.isDue = this.#hasLeftover;
   }
 }
