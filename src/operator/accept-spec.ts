@@ -145,7 +145,9 @@ export async function listExistingClusters(store: Store): Promise<readonly Exist
     const hasData = (state?.systemIdentifier ?? null) !== null;
     const data = hasData ? { dataVersion: getDataVersion(value as SpecRecord, state ?? null) } : {};
     const active =
-      state?.storage === undefined ? {} : { activeServers: withActiveStorage(spec, state).servers };
+      state == null || state.storage.length === 0
+        ? {}
+        : { activeServers: withActiveStorage(spec, state).servers };
     const oldDataHolders = state?.majorUpgrade?.original?.holders;
     const holders = oldDataHolders === undefined ? {} : { oldDataHolders };
     return [{ ...spec, subnet: spec.network.subnet, ...data, ...active, ...holders }];

@@ -244,7 +244,7 @@ describe('a cluster with the default durability', () => {
 
 describe('a cluster from before the default was synchronous', () => {
   async function becomeOld(world: World): Promise<void> {
-    world.changeState(({ usesDefaultDurability: _, ...state }) => state);
+    world.changeState((state) => ({ ...state, usesDefaultDurability: false }));
     world.changeSpec((spec) => spec);
     await world.scheduler.runFor(10_000);
     expect(world.state?.sync.wanted).to.equal(null);

@@ -50,7 +50,7 @@ const OPERATIONS: Readonly<Record<string, (world: World) => void>> = {
 function findUnfinished(world: World): string | null {
   const { state, spec } = world;
   if (state?.restart != null) return 'the restart has not finished';
-  if (state?.reclones?.['pg2'] !== undefined) return 'the reclone has not finished';
+  if (state?.reclones['pg2'] !== undefined) return 'the reclone has not finished';
   const isAsDeclared = [state?.primary, state?.override?.declared].includes(spec.primary);
   return isAsDeclared ? missing(world) : `${spec.primary} is not the primary`;
 }

@@ -108,7 +108,7 @@ class Run {
     const { world, random } = this;
     await this.until('R3', () => {
       const { view } = this;
-      if (view?.state.rollback === undefined) return 'the rollback was not detected';
+      if (view?.state.rollback == null) return 'the rollback was not detected';
       if (view.servers.some(({ report }) => report === null)) return 'a server is not reporting';
       const named = findServerWithNewestData(view);
       if (named === null || !newest.includes(named.name)) return 'the newest data is not named';
@@ -139,7 +139,7 @@ class Run {
     if (first === undefined || second === undefined) return;
     const start = this.takeDown(first);
     await this.until('L5', () =>
-      world.state?.reclones?.[second] === undefined ? null : `${second} waits for ${first}`,
+      world.state?.reclones[second] === undefined ? null : `${second} waits for ${first}`,
     );
     start();
   }
@@ -157,9 +157,7 @@ async function restoreBackup(run: Run): Promise<void> {
   rollBack();
   const paused = random.chance(0.3) ? { since: '2026-01-01T00:00:00Z', by: 'simulation' } : null;
   world.changeState((state) => ({ ...state, paused }));
-  await run.until('R3', () =>
-    world.state?.rollback === undefined ? 'nothing was detected' : null,
-  );
+  await run.until('R3', () => (world.state?.rollback == null ? 'nothing was detected' : null));
   world.changeState((state) => ({ ...state, paused: null }));
   await run.resolve(['pg2']);
 }
@@ -223,7 +221,7 @@ export const SCENARIOS = {
     const reclone = async (id: string): Promise<() => void> => {
       world.changeState((state) => recordRecloneRequest(state, 'pg2', { id, by: 'simulation' }));
       const rollBack = run.backUpStore();
-      await run.until('L1', () => (world.state?.reclones?.['pg2'] ? 'no reclone' : null));
+      await run.until('L1', () => (world.state?.reclones['pg2'] ? 'no reclone' : null));
       return rollBack;
     };
     const rollBack = await reclone('first');
@@ -234,7 +232,7 @@ export const SCENARIOS = {
     if (run.node('pg2').volume?.markers.reclonedFor !== 'second') {
       throw new Violated('R4: a reclone was repeated');
     }
-    await run.until('R4', () => (world.state?.reclones?.['pg2'] ? 'a request remains' : null));
+    await run.until('R4', () => (world.state?.reclones['pg2'] ? 'a request remains' : null));
     await run.until('L3', () => missing(world));
   },
 };

@@ -2,7 +2,10 @@
 import { createCipheriv, createDecipheriv, createHash, randomBytes, scryptSync } from 'node:crypto';
 import { OperatingError } from '../../core/base/errors';
 import { type RecoveryFileContents } from '../../core/availability/recovery-files/contents';
+import { IDENTITY_FIELDS } from '../stored/identity-record';
+import { fromStoredNames, toStoredNames } from '../stored/renaming';
 
+const FIELDS = { clusters: { identity: IDENTITY_FIELDS } };
 const FORMAT = 'pgswarm-recovery';
 const VERSION = 1;
 const AUTHENTICATED_DATA = Buffer.from(`${FORMAT}/${VERSION}`);
@@ -28,7 +31,7 @@ export function encryptRecoveryFile(contents: RecoveryFileContents, passphrase: 
   cipher.setAAD(AUTHENTICATED_DATA);
   const parts = [
     header,
-    cipher.update(JSON.stringify(contents)),
+    cipher.update(JSON.stringify(toStoredNames(FIELDS)(contents))),
     cipher.final(),
     cipher.getAuthTag(),
   ];
@@ -82,5 +85,5 @@ export function decryptRecoveryFile(encrypted: Buffer, passphrase: string): Reco
       'Could not decrypt the recovery file: the passphrase is incorrect. No changes were made.';
     throw new OperatingError('refused', 'WrongPassphrase', message, error);
   }
-  return JSON.parse(plaintext.toString()) as RecoveryFileContents;
+  return fromStoredNames<RecoveryFileContents>(FIELDS)(JSON.parse(plaintext.toString()));
 }

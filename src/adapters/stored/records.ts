@@ -1,4 +1,5 @@
 /** Selects the codec of a record in Swarm's Raft store by the record's name. */
+import { decodeIdentityRecord, encodeIdentityRecord } from './identity-record';
 import { decodeSpecRecord, encodeSpecRecord } from './spec-record';
 import { decodeStateRecord, encodeStateRecord } from './state-record';
 
@@ -9,6 +10,7 @@ interface Codec {
 
 /** Keyed by the last part of the name. Other records have had one form in every release. */
 const CODECS = new Map<string, Codec>([
+  ['identity', { decode: decodeIdentityRecord, encode: encodeIdentityRecord }],
   ['spec', { decode: decodeSpecRecord, encode: encodeSpecRecord }],
   ['state', { decode: decodeStateRecord, encode: encodeStateRecord }],
 ]);

@@ -6,13 +6,15 @@ import { maxUnreachablePeers } from '../../core/availability/failover/contract';
 import { type LeaseContract } from '../../core/model/protocol';
 import {
   createInitialClusterState,
+  STATE_DEFAULTS,
   type ClusterState,
   type RoleChange,
 } from '../../core/model/state';
 import { type BackupResult } from '../../core/model/types/backup';
 import { truncateStateRecord } from '../../core/reconcile/record-size';
 import { setDataLossRecords } from '../../core/reconcile/transitions/losses';
-import { fromStoredNames, toStoredNames, VALUES, type NameTable } from './renaming';
+import { IDENTITY_FIELDS } from './identity-record';
+import { fromStoredNames, OMITTED, toStoredNames, VALUES, type NameTable } from './renaming';
 
 interface StoredState extends ClusterState {
   /**
@@ -22,11 +24,18 @@ interface StoredState extends ClusterState {
   readonly contractSkipping?: LeaseContract & { readonly leaderEpoch: number };
   /** Written by 0.3.0 to 0.5.0. It is dropped, because such a primary was not bound by its lease. */
   readonly contractSelfRenewing?: unknown;
+  /**
+   * The epoch of the last leader that supported `image`. Earlier operators rolled out their own
+   * image, so `image` is valid only in this epoch, and the servers otherwise keep what they run.
+   */
+  readonly imageEpoch?: number;
 }
 
 const BACKUP_RESULT = { isCancelled: 'isCalledOff' } as const;
 
 export const STATE_FIELDS: NameTable = {
+  [OMITTED]: STATE_DEFAULTS,
+  predecessor: IDENTITY_FIELDS,
   initializingServer: 'initialising',
   members: { delayed: 'late' },
   restart: { rollout: { primary: { [VALUES]: { switchover: 'relieved' } } } },
@@ -43,9 +52,10 @@ const decodeFields = fromStoredNames<StoredState>(STATE_FIELDS);
 const encodeFields = toStoredNames(STATE_FIELDS);
 
 export function decodeStateRecord(stored: unknown): ClusterState {
-  const record = decodeFields(stored);
+  const { imageEpoch, ...record } = decodeFields(stored);
+  const image = imageEpoch === record.leaderEpoch ? record.image : null;
   const initial = createInitialClusterState(record.cluster, record.uid, record.leaderEpoch);
-  const state = withLossVerdict(withLeaseContract({ ...initial, ...record }));
+  const state = withLossVerdict(withLeaseContract({ ...initial, ...record, image }));
   const { change, lastBackup } = state;
   return {
     ...state,
@@ -55,12 +65,13 @@ export function decodeStateRecord(stored: unknown): ClusterState {
 }
 
 export function encodeStateRecord(state: ClusterState): unknown {
-  const { contract, leaderEpoch } = state;
+  const { contract, image, leaderEpoch } = state;
+  const epoch = image === null ? {} : { imageEpoch: leaderEpoch };
   const skipping =
     contract === null || maxUnreachablePeers(contract) === 0
       ? {}
       : { contract: null, contractSkipping: { leaderEpoch, ...contract } };
-  return encodeFields({ ...truncateStateRecord(state), ...skipping });
+  return encodeFields({ ...truncateStateRecord(state), ...epoch, ...skipping });
 }
 
 function withLeaseContract({

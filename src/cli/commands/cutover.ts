@@ -78,7 +78,7 @@ function requireFollowing(
 ): ImportTask {
   const { cluster, import: task } = state;
   const phases = isCancel || acceptDataLoss ? ['copied', 'following', 'cancelling'] : ['following'];
-  if (task === undefined || !phases.includes(task.phase)) {
+  if (task === null || !phases.includes(task.phase)) {
     const text = `Cluster ${cluster} is not following an import source. See: pgswarm status ${cluster}`;
     throw createCommandError('NotFollowing', text);
   }

@@ -74,7 +74,7 @@ export async function run(
 
 function requireTask(state: ClusterState, ...phases: MajorUpgradePhase[]): MajorUpgradeTask {
   const { cluster, majorUpgrade: task } = state;
-  if (task === undefined) {
+  if (task === null) {
     const text = `Cluster ${cluster} has no major upgrade. To declare one, change spec.postgres.version and spec.image, and apply the file.`;
     throw createCommandError('NoMajorUpgrade', text);
   }
@@ -120,7 +120,7 @@ async function waitFor(
     goalDescription,
     refused: () => null,
     isReached: ({ view }) =>
-      view.state.majorUpgrade === undefined || isReached(view.state.majorUpgrade, view),
+      view.state.majorUpgrade === null || isReached(view.state.majorUpgrade, view),
   });
   return known.view;
 }
@@ -182,7 +182,7 @@ async function upgrade(invocation: Invocation, initial: ClusterView): Promise<vo
   ports.output.print(`Undo:     pgswarm major-upgrade ${cluster} --undo`);
 }
 
-const describeDowntime = (task: MajorUpgradeTask | undefined): string =>
+const describeDowntime = (task: MajorUpgradeTask | null): string =>
   task?.downtimeMs === undefined
     ? 'Commits may still be waiting for a synchronous standby.'
     : `Writes were stopped for ${formatSeconds(task.downtimeMs)}.`;

@@ -140,7 +140,7 @@ function assertCanMove(state: ClusterState, name: string): void {
     throw createCommandError('IsPrimary', text);
   }
   assertNoConflict(state, { kind: 'move', server: name });
-  if (storageMove !== undefined && storageMove.server !== name) {
+  if (storageMove !== null && storageMove.server !== name) {
     throw movePendingError(cluster, storageMove.server);
   }
 }

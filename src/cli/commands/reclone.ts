@@ -115,7 +115,7 @@ async function cancel(ports: CliPorts, cluster: string, server: string): Promise
     verb: 'reclone',
     message: `${ports.user} cancelled the reclone of ${server}`,
     grant: (state) => {
-      if (state.reclones?.[server]?.isRequired !== true) {
+      if (state.reclones[server]?.isRequired !== true) {
         return clearStorageMove(clearRecloneRequest(state, server), server);
       }
       if (state.storageMove?.server === server) return clearStorageMove(state, server);
@@ -123,7 +123,7 @@ async function cancel(ports: CliPorts, cluster: string, server: string): Promise
       throw createCommandError('RecloneRequired', text);
     },
   });
-  if (after.reclones?.[server] !== undefined) {
+  if (after.reclones[server] !== undefined) {
     ports.output.print(`Move cancelled. ${server} will be recloned on its old storage.`);
     return EXIT_SUCCESS;
   }

@@ -42,7 +42,7 @@ export async function run(
     throw createCommandError('CannotResolve', `Could not examine the servers: ${operatorError}`);
   }
   const kept = view.servers.find(({ name }) => name === options.keep);
-  if (rollback === undefined) {
+  if (rollback === null) {
     const text = `No rollback has been detected in ${cluster}.${describeUnexaminedServers(view)}`;
     if (kept !== undefined) throw createCommandError('CannotResolve', text);
     ports.output.print(text);
@@ -145,10 +145,10 @@ async function keep(
     cluster,
     seconds: wait,
     goalDescription: `${kept.name} to become the primary`,
-    isReached: (known) => known.view.state.rollback === undefined,
+    isReached: (known) => known.view.state.rollback === null,
     refused: (known) => {
       const { rollback } = known.view.state;
-      const isHeld = rollback !== undefined && rollback.forkAbove === undefined;
+      const isHeld = rollback !== null && rollback.forkAbove === undefined;
       return isHeld ? { reason: rollback.reason, message: rollback.evidence } : null;
     },
   });

@@ -94,7 +94,7 @@ async function listClustersWithRetiredKey(ports: CliPorts): Promise<readonly str
   const clusters: string[] = [];
   for (const cluster of await listClusterNames(store)) {
     const state = await store.read<ClusterState>(stateRecordName(cluster));
-    if (state?.value.key !== undefined) clusters.push(cluster);
+    if (state?.value.key != null) clusters.push(cluster);
   }
   return clusters;
 }

@@ -103,7 +103,7 @@ async function acceptChange(
   const { cluster } = view.spec;
   const image = getWantedImage(view);
   const isPending = view.servers.some((each) => !hasWantedImage(each, view));
-  if (image === undefined || !isPending || (options.image ?? image) !== image) {
+  if (image === null || !isPending || (options.image ?? image) !== image) {
     const text = `No update of ${cluster} is waiting for that image. Start the update without --accept-collation-change.`;
     throw createCommandError('NothingToFinish', text);
   }

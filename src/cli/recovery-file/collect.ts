@@ -91,8 +91,8 @@ async function readActiveRootKey(
 ): Promise<string> {
   const states = clusters.flatMap(({ state }) => state ?? []);
   const next = findNextRootKeySecret(spec);
-  const pending = states.find(({ key }) => key === undefined);
-  const usesNext = next !== undefined && states.some(({ key }) => key !== undefined);
+  const pending = states.find(({ key }) => key === null);
+  const usesNext = next !== undefined && states.some(({ key }) => key !== null);
   if (usesNext && pending !== undefined) {
     const sentence = `Could not export a recovery file: it holds one root key, but ${pending.cluster} has not switched to the new one yet. See: pgswarm root-key`;
     throw createCommandError('KeyNotSettled', sentence);
@@ -141,8 +141,8 @@ async function collectCluster(
   return {
     name,
     identity: {
-      recovery: { formerBootstrap: spec.bootstrap ?? null },
       ...identity,
+      recovery: identity.recovery ?? { formerBootstrap: spec.bootstrap ?? null },
       fileSources: listFileSources(record.value),
       formerDefaults: listFormerDefaults(record.value),
     },

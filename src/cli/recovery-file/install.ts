@@ -115,7 +115,7 @@ async function importIdentity(
   // If the Swarm already had this root key and `pgswarm delete` left a `ClusterIdentity` record,
   // prefer that record, because it is newer than the one in the recovery file.
   const newest =
-    hasKey && stored !== null && stored.value.recovery === undefined ? stored.value : identity;
+    hasKey && stored !== null && stored.value.recovery === null ? stored.value : identity;
   const value = { ...newest, recovery: identity.recovery ?? { formerBootstrap: null } };
   await (stored === null
     ? store.create(identityRecordName(name), value)

@@ -76,7 +76,7 @@ export function isAutomaticBackupOutdated(view: ClusterView): boolean {
 function isPausing({ state, situation }: ClusterView): boolean {
   const { lastBackup, lastRestore, systemChanges } = state;
   if (lastBackup === null || lastBackup.at < (lastRestore?.at ?? '')) return false;
-  if (Date.parse(lastBackup.at) < (systemChanges?.at(-1)?.atMs ?? 0)) return false;
+  if (Date.parse(lastBackup.at) < (systemChanges.at(-1)?.atMs ?? 0)) return false;
   const pauseMs = lastBackup.problem === null ? PAUSE_AFTER_SUCCESS_MS : PAUSE_AFTER_FAILURE_MS;
   return Date.parse(situation.now) - Date.parse(lastBackup.at) < pauseMs;
 }

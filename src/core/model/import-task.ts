@@ -12,7 +12,7 @@ import {
 
 /** Whether the cluster rejects clients because the source may still accept writes. */
 export const isClosedForImport = ({ import: task }: ClusterState): boolean =>
-  task !== undefined && task.phase !== 'opened' && task.phase !== 'done';
+  task !== null && task.phase !== 'opened' && task.phase !== 'done';
 
 /** Whether a standby on the primary's timeline has not received the whole cutover. */
 export const isBeforeCutover = (
@@ -51,14 +51,14 @@ export function findImportSource(
   { bootstrap }: Spec,
   { systemIdentifier, import: task }: ClusterState,
 ): { readonly importSource?: Pick<ImportSpec, 'secret' | 'network'> } {
-  const active = task !== undefined && usesImportSource(task) ? task : undefined;
+  const active = task !== null && usesImportSource(task) ? task : undefined;
   const importSource = systemIdentifier === null ? bootstrap?.import : active;
-  return importSource === undefined ? {} : { importSource };
+  return importSource == null ? {} : { importSource };
 }
 
 /** The source's network once the servers no longer need it. */
 export const findFormerImportNetwork = ({ import: task }: ClusterState): string | undefined =>
-  task === undefined || usesImportSource(task) ? undefined : task.network;
+  task === null || usesImportSource(task) ? undefined : task.network;
 
 export function buildImportOrder(task: ImportTask, bootId: string | undefined): ImportOrder | null {
   const { phase, cutover, lastCutover } = task;
@@ -82,7 +82,7 @@ export function withImportTask(state: ClusterState, spec: ImportSpec, at: string
 
 /** Subscriptions commit asynchronously, so even a synchronous standby can lack their changes. */
 export const markImportAfterFailover = (state: ClusterState): ClusterState =>
-  state.import !== undefined && isClosedForImport(state)
+  state.import !== null && isClosedForImport(state)
     ? { ...state, import: { ...state.import, mayLackRows: true } }
     : state;
 

@@ -18,9 +18,9 @@ export const withPostgresVersion = (spec: Spec, version: number): Spec =>
 
 /** Whether an attempt has begun, and has not yet been accepted, aborted or undone. */
 export const isMajorUpgradeActive = ({ majorUpgrade }: ClusterState): boolean =>
-  majorUpgrade !== undefined && majorUpgrade.phase !== 'pending';
+  majorUpgrade !== null && majorUpgrade.phase !== 'pending';
 
-export const isRetiredSystem = ({ retiredSystems = [] }: ClusterState, id: string): boolean =>
+export const isRetiredSystem = ({ retiredSystems }: ClusterState, id: string): boolean =>
   retiredSystems.some(({ systemIdentifier }) => systemIdentifier === id);
 
 /** The replication settings of a primary that has no standby yet. */

@@ -56,13 +56,13 @@ export interface ClusterState {
    * keys and passwords.
    */
   readonly uid: string;
-  /** A unique ID for this record, present only if `uid` was reused from an earlier cluster. */
-  readonly incarnation?: string;
+  /** A unique ID for this record, set only if `uid` was reused from an earlier cluster. */
+  readonly incarnation: string | null;
   /**
-   * The identity of the earlier cluster whose `uid` was reused. Removed when the first primary is
+   * The identity of the earlier cluster whose `uid` was reused. Cleared when the first primary is
    * chosen.
    */
-  readonly predecessor?: ClusterIdentity;
+  readonly predecessor: ClusterIdentity | null;
   /**
    * Increases whenever a new operator becomes the leader, so that writes from the previous leader
    * fail.
@@ -74,12 +74,12 @@ export interface ClusterState {
    * The term history and revision, which servers use to detect a rollback of this record. Read it
    * with `getRecordTermHistory`.
    */
-  readonly lineage?: TermHistory;
+  readonly lineage: TermHistory;
   /**
    * The detected rollback, if any. It is cleared once the primary chosen by the user accepts
    * writes.
    */
-  readonly rollback?: DetectedRollback;
+  readonly rollback: DetectedRollback | null;
   /** The only server that is allowed to accept writes in the current term. */
   readonly primary: string | null;
   /**
@@ -96,24 +96,24 @@ export interface ClusterState {
    * been initialized.
    */
   readonly volumes: Readonly<Record<string, RegisteredVolume>>;
-  /** The declared servers, and the removed servers that are still needed. Absent before 0.4.0. */
-  readonly members?: readonly Member[];
+  /** The declared servers, and the removed servers that are still needed. Null until recorded. */
+  readonly members: readonly Member[] | null;
   /**
    * The durability that was last in force, or null for asynchronous replication. Read it with
-   * `getActiveDurability`. Absent before 0.4.0.
+   * `getActiveDurability`. Absent until it is recorded, which differs from null.
    */
   readonly durability?: SyncReplicationSpec | null;
   /**
    * Set if a file that omits `replication.synchronous` gets the current default. A cluster from
    * before 0.6.0 stays asynchronous until it is upgraded, or its file has named the setting.
    */
-  readonly usesDefaultDurability?: true;
+  readonly usesDefaultDurability: boolean;
   /** The current storage locations. Servers that use only ordinary Docker volumes have no entry. */
-  readonly storage?: readonly ServerWithStorage[];
+  readonly storage: readonly ServerWithStorage[];
   /**
    * A pending storage move, requested with `pgswarm reclone`. It is cleared when cloning starts.
    */
-  readonly storageMove?: StorageMove;
+  readonly storageMove: StorageMove | null;
   /** The timeline of this term's primary; null until it has been reported. */
   readonly timeline: number | null;
   /**
@@ -122,37 +122,32 @@ export interface ClusterState {
    * lease, so missing heartbeats do not prove that it has stopped.
    */
   readonly contract: LeaseContract | null;
-  readonly contractHandshake?: ContractHandshake;
-  readonly promotion?: PendingPromotion;
+  readonly contractHandshake: ContractHandshake | null;
+  readonly promotion: PendingPromotion | null;
   readonly sync: SyncReplicationState;
   /**
    * The latest notice for which the guarantee was withdrawn, with the last revision before that.
    * Standbys report a notice for the rest of its term.
    */
-  readonly overrideNotice?: OverrideNotice & { readonly afterRevision: number };
+  readonly overrideNotice: (OverrideNotice & { readonly afterRevision: number }) | null;
   /**
    * The primary's WAL position, recorded when a standby was last seen lagging by more than
    * `failover.maxLag`, and periodically with synchronous replication.
    */
-  readonly primaryPosition?: PrimaryPosition & { readonly at: string };
+  readonly primaryPosition: (PrimaryPosition & { readonly at: string }) | null;
   /**
    * The standby replication slots that are guaranteed to receive WAL before logical subscribers do.
    * Valid only in the given term.
    */
-  readonly subscribersAwait?: { readonly term: number; readonly slots: readonly string[] };
+  readonly subscribersAwait: { readonly term: number; readonly slots: readonly string[] } | null;
   /**
    * The image that the servers run, unless the spec sets one. It changes on request or during the
-   * spec's update window. Absent in records written by earlier pgswarm versions, in which case the
+   * spec's update window. Null until it is recorded, in which case the
    * servers keep their current image.
    */
-  readonly image?: string;
+  readonly image: string | null;
   /** The image for which a user has accepted different collation versions. */
-  readonly collationChangeImage?: string;
-  /**
-   * The epoch of the last operator leader that supported the `image` field. If it differs from
-   * `leaderEpoch`, an operator running an older pgswarm version has been the leader since then.
-   */
-  readonly imageEpoch?: number;
+  readonly collationChangeImage: string | null;
   /** Keeps the operator from reverting a failover or manual promotion to match the spec. */
   readonly override: PrimaryOverride | null;
   /** The pending `pgswarm promote` request; null if there is none. */
@@ -160,29 +155,29 @@ export interface ClusterState {
   /** The sorted names of the servers that were fenced with `pgswarm fence`. */
   readonly fenced: readonly string[];
   /**
-   * The password rotation state for each role changed by `pgswarm password`. Absent if no password
+   * The password rotation state for each role changed by `pgswarm password`. Null if no password
    * has been rotated.
    */
-  readonly logins?: LoginRotations;
+  readonly logins: LoginRotations | null;
   /**
-   * Present if the cluster took over an existing database and keeps the passwords stored in it. The
+   * Set if the cluster took over an existing database and keeps the passwords stored in it. The
    * value is `pending` until the password rotations recorded in that database have been merged into
    * `logins`.
    */
-  readonly inheritedPasswords?: 'pending' | 'recorded';
+  readonly inheritedPasswords: 'pending' | 'recorded' | null;
   /**
-   * The fingerprint of the new control key during a root key rotation. Absent if no rotation is in
+   * The fingerprint of the new control key during a root key rotation. Null if no rotation is in
    * progress or the servers have not switched to the new keys yet.
    */
-  readonly key?: string;
-  /** The declared databases that a primary last reported as missing; absent if none. */
-  readonly missingDatabases?: readonly MissingDatabase[];
+  readonly key: string | null;
+  /** The declared databases that a primary last reported as missing. */
+  readonly missingDatabases: readonly MissingDatabase[];
   /** While set, the operator takes no action but continues to grant leases. */
   readonly paused: ClusterPause | null;
   /** The rolling restart in progress. */
   readonly restart: RollingRestart | null;
-  /** The pending reclone requests, keyed by server; absent if none. */
-  readonly reclones?: Readonly<Record<string, RecloneRequest>>;
+  /** The pending reclone requests, keyed by server. */
+  readonly reclones: Readonly<Record<string, RecloneRequest>>;
   /** The number of rollouts that the operator has started for a given spec generation. */
   readonly rollouts: RolloutCounter | null;
   /** The servers on which archiving is paused, and when each pause expires. */
@@ -190,10 +185,10 @@ export interface ClusterState {
   /** The pending or running task that loads a dump into the primary. */
   readonly load: DumpLoadTask | null;
   readonly lastLoad: DumpLoadResult | null;
-  /** The `pgswarm load` commands that are loading a file, or are waiting to; absent if none. */
-  readonly fileLoads?: readonly FileLoad[];
+  /** The `pgswarm load` commands that are loading a file, or are waiting to. */
+  readonly fileLoads: readonly FileLoad[];
   /** The latest requests that another operation or a user ended, oldest first. */
-  readonly cancelled?: readonly CancelledRequest[];
+  readonly cancelled: readonly CancelledRequest[];
   /** The requested or running backup. */
   readonly backup: BackupTask | null;
   readonly lastBackup: BackupResult | null;
@@ -203,9 +198,9 @@ export interface ClusterState {
    * Scheduled backup failures, with at most one entry per schedule. Unlike `schedules`, this list
    * includes suspended schedules.
    */
-  readonly scheduleFailures?: readonly ScheduleFailure[];
-  /** The retention policy in effect. Read it with `getActiveRetention`. Absent before 0.6.0. */
-  readonly retention?: ActiveRetention;
+  readonly scheduleFailures: readonly ScheduleFailure[];
+  /** The retention policy in effect. Read it with `getActiveRetention`. Null until recorded. */
+  readonly retention: ActiveRetention | null;
   /** The requested or running restore drill or preview. */
   readonly scratchRestore: ScratchRestoreTask | null;
   readonly lastDrill: ScratchRestoreResult | null;
@@ -213,52 +208,52 @@ export interface ClusterState {
    * The result of the last off-site restore drill that was conclusive. Drills from a local archive
    * do not overwrite it.
    */
-  readonly offSiteFinding?: RestoreDrillFinding;
-  readonly offSiteDamage?: KnownOffSiteDamage;
+  readonly offSiteFinding: RestoreDrillFinding | null;
+  readonly offSiteDamage: KnownOffSiteDamage | null;
   /** The active restore drill schedule. */
   readonly drillSchedule: ScheduleState | null;
   readonly lastPreview: ScratchRestoreResult | null;
   /** Set in a restored cluster until it replaces its source. See `backups/restore/held-copy.ts`. */
-  readonly isHeldCopy?: true;
+  readonly isHeldCopy: boolean;
   /** The import from which the cluster was created. */
-  readonly import?: ImportTask;
-  /** The major version of the data; absent until a major upgrade has been declared. */
-  readonly postgresVersion?: number;
+  readonly import: ImportTask | null;
+  /** The major version of the data; null until a major upgrade has been declared. */
+  readonly postgresVersion: number | null;
   /** The major upgrade that the spec declares, until a user accepts it. */
-  readonly majorUpgrade?: MajorUpgradeTask;
+  readonly majorUpgrade: MajorUpgradeTask | null;
   /** The database systems that major upgrades have replaced, oldest first. */
-  readonly retiredSystems?: readonly RetiredSystem[];
+  readonly retiredSystems: readonly RetiredSystem[];
   /** The major upgrades and undos, oldest first. */
-  readonly systemChanges?: readonly SystemChange[];
+  readonly systemChanges: readonly SystemChange[];
   /** The system whose outdated columns a user has recomputed after its major upgrade. */
-  readonly recomputedSystem?: string;
+  readonly recomputedSystem: string | null;
   /** Columns with values of an earlier major version that came from a load or an import. */
-  readonly loadedColumns?: TruncatedNameList;
+  readonly loadedColumns: TruncatedNameList | null;
   /** The `loadedColumns` that have arrived since the confirmation in `recomputedSystem`. */
-  readonly unconfirmedColumns?: TruncatedNameList;
+  readonly unconfirmedColumns: TruncatedNameList | null;
   /** The time of the last confirmation (ISO 8601). Older dumps can contain outdated values. */
-  readonly recomputedAt?: string;
+  readonly recomputedAt: string | null;
   /** The last export of a recovery file that includes this cluster. */
-  readonly recoveryFile?: RecoveryFileExport;
+  readonly recoveryFile: RecoveryFileExport | null;
   /** The requested or running in-place restore. */
   readonly restore: RestoreTask | null;
   readonly lastRestore: RestoreResult | null;
   /** The terms that ended because a user accepted an in-place restore, oldest first. */
-  readonly restoredTerms?: readonly number[];
+  readonly restoredTerms: readonly number[];
   /** The timeline that the last accepted in-place restore started. */
-  readonly restoredTimeline?: number;
+  readonly restoredTimeline: number | null;
   /**
    * The terms that ended in a failover while synchronous replication protected all acknowledged
    * commits. Limited to `MAX_DATA_LOSS_RECORDS` entries.
    */
-  readonly synchronousTerms?: readonly number[];
+  readonly synchronousTerms: readonly number[];
   /** The recorded data losses, newest last and limited to `MAX_DATA_LOSS_RECORDS` entries. */
   readonly losses: readonly DataLoss[];
   /**
    * The directories of diverged WAL that the adopted volumes already had. These losses belong to the
    * cluster that was deleted.
    */
-  readonly earlierDivergences?: readonly string[];
+  readonly earlierDivergences: readonly string[];
   /** A counter that provides unique IDs for role changes, rollouts and restores. */
   readonly changes: number;
   /** The role change in progress. */
@@ -269,7 +264,7 @@ export interface ClusterState {
   /** The cluster's events, newest last and limited to `MAX_STORED_EVENTS` entries. */
   readonly events: readonly ClusterEvent[];
   /** For each server, the ID of the last PostgreSQL interruption that was recorded in `events`. */
-  readonly interruptions?: Readonly<Record<string, string>>;
+  readonly interruptions: Readonly<Record<string, string>>;
 }
 
 /** An LSN that the primary reached during `term`. It has no meaning in any other term. */
@@ -616,29 +611,49 @@ export type UpgradeMemory = Pick<
   | 'majorUpgrade'
 >;
 
+export const NO_UPGRADE_MEMORY: UpgradeMemory = {
+  retiredSystems: [],
+  systemChanges: [],
+  recomputedSystem: null,
+  recomputedAt: null,
+  loadedColumns: null,
+  unconfirmedColumns: null,
+  majorUpgrade: null,
+};
+
 export interface ClusterIdentity extends UpgradeMemory, Pick<SpecRecord, 'formerDefaults'> {
   readonly uid: string;
   readonly systemIdentifier: string | null;
-  readonly logins?: LoginRotations;
-  /** The sources that managed the cluster, and whose files may therefore start it again. */
-  readonly fileSources?: readonly FileSource[];
-  readonly isHeldCopy?: true;
-  /** Present if a retention policy was in effect, as opposed to keeping everything. */
-  readonly hadRetentionPolicy?: true;
+  readonly logins: LoginRotations | null;
+  /** The sources that managed the cluster, and whose files may start it again; null if unknown. */
+  readonly fileSources: readonly FileSource[] | null;
+  readonly isHeldCopy: boolean;
+  /** Set if a retention policy was in effect, as opposed to keeping everything. */
+  readonly hadRetentionPolicy: boolean;
   /** The data volumes at the time of the deletion. A recovery file omits them, because it gets old. */
-  readonly lastVolumes?: readonly (ServerWithStorage & { readonly volumeId: string })[];
+  readonly lastVolumes: readonly (ServerWithStorage & { readonly volumeId: string })[];
   /**
-   * Present if the identity was imported from a recovery file. In that case, the cluster is never
+   * Set if the identity was imported from a recovery file. In that case, the cluster is never
    * initialized with an empty database.
    */
-  readonly recovery?: {
+  readonly recovery: {
     /**
      * The `bootstrap` section with which the lost cluster was originally created, or null if it had
      * none.
      */
     readonly formerBootstrap: NonNullable<Spec['bootstrap']> | null;
-  };
+  } | null;
 }
+
+export const IDENTITY_DEFAULTS = {
+  ...NO_UPGRADE_MEMORY,
+  logins: null,
+  fileSources: null,
+  isHeldCopy: false,
+  hadRetentionPolicy: false,
+  lastVolumes: [],
+  recovery: null,
+} as const satisfies Partial<ClusterIdentity>;
 
 /** A part of a cluster whose change makes a recovery file outdated. */
 export type RecoveryFileSubject =
@@ -650,6 +665,46 @@ export interface RecoveryFileExport {
   /** A subject is absent if it was unknown. */
   readonly contents: Readonly<Partial<Record<RecoveryFileSubject, string>>>;
 }
+
+/** The initial values of the fields that are stored only while they differ. Add new fields here. */
+export const STATE_DEFAULTS = {
+  ...NO_UPGRADE_MEMORY,
+  incarnation: null,
+  predecessor: null,
+  lineage: { revision: 0, terms: [] },
+  rollback: null,
+  members: null,
+  usesDefaultDurability: false,
+  storage: [],
+  storageMove: null,
+  contractHandshake: null,
+  promotion: null,
+  overrideNotice: null,
+  primaryPosition: null,
+  subscribersAwait: null,
+  image: null,
+  collationChangeImage: null,
+  logins: null,
+  inheritedPasswords: null,
+  key: null,
+  missingDatabases: [],
+  reclones: {},
+  fileLoads: [],
+  cancelled: [],
+  scheduleFailures: [],
+  retention: null,
+  offSiteFinding: null,
+  offSiteDamage: null,
+  isHeldCopy: false,
+  import: null,
+  postgresVersion: null,
+  recoveryFile: null,
+  restoredTerms: [],
+  restoredTimeline: null,
+  synchronousTerms: [],
+  earlierDivergences: [],
+  interruptions: {},
+} as const satisfies Partial<ClusterState>;
 
 /** Creates the state record for a new cluster. */
 export function createInitialClusterState(
@@ -693,6 +748,7 @@ export function createInitialClusterState(
     abortedSwitchover: null,
     lastChange: null,
     events: [],
+    ...STATE_DEFAULTS,
   };
 }
 

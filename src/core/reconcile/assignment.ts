@@ -96,7 +96,7 @@ function buildKeySettings({
   state: { key },
   situation: { fingerprints },
 }: ClusterView): Pick<Assignment['settings'], 'activeKey' | 'usesNextKey'> {
-  if (key === undefined) return {};
+  if (key === null) return {};
   const isNext = fingerprints?.next === undefined || fingerprints.next === key;
   return { activeKey: key, ...(isNext ? { usesNextKey: true } : {}) };
 }
@@ -118,7 +118,7 @@ function withImport(
   { state, spec }: ClusterView,
   server: ServerView,
 ): Assignment {
-  if (state.import === undefined) return assignment;
+  if (state.import === null) return assignment;
   const isPrimary = server.name === state.primary;
   const order = isPrimary ? buildImportOrder(state.import, server.lastReport?.bootId) : null;
   return {
@@ -169,7 +169,7 @@ function assignmentFromRecord(view: ClusterView, server: ServerView): Assignment
     plannedRestore: state.restore?.server === server.name ? state.restore.wanted : null,
     ...buildReplacementVolume(state, server.name),
     load: loadOrder(view, server),
-    ...(state.fileLoads === undefined ? {} : { fileLoads: state.fileLoads.map(({ id }) => id) }),
+    ...(state.fileLoads.length === 0 ? {} : { fileLoads: state.fileLoads.map(({ id }) => id) }),
     reportEveryMs: reportEveryMs(state, server.name),
     ...(chooseOffSiteUploader(view) === server.name ? { copiesOffSite: true as const } : {}),
     ...(oldestNeededLsn === null ? {} : { oldestNeededLsn }),
@@ -268,10 +268,10 @@ function drainField({ spec }: ClusterView, { report }: ServerView): { readonly d
 }
 
 /** Adds `hba` rules for the second login of each role whose password has been rotated. */
-export function withLoginRules(spec: Spec, { logins = {} }: ClusterState): Spec {
+export function withLoginRules(spec: Spec, { logins }: ClusterState): Spec {
   const isDeclared = (login: string): boolean =>
     spec.postgres.owner === login || spec.roles?.some(({ name }) => name === login) === true;
-  const roles = Object.keys(logins).filter((role) => !isDeclared(secondLoginName(role)));
+  const roles = Object.keys(logins ?? {}).filter((role) => !isDeclared(secondLoginName(role)));
   if (roles.length === 0) return spec;
   const hba = extendHbaToSecondLogins(spec.postgres.hba, roles);
   return { ...spec, postgres: { ...spec.postgres, hba } };
@@ -584,7 +584,7 @@ const readableTimeline = ({
   restoredTimeline,
   timeline,
 }: ClusterState): { readonly readsFromTimeline?: number } =>
-  restoredTimeline === undefined
+  restoredTimeline === null
     ? {}
     : { readsFromTimeline: Math.min(restoredTimeline, timeline ?? restoredTimeline) };
 

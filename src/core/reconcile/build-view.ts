@@ -86,7 +86,7 @@ function desiredFor(
   // If this operator does not have the root key that the servers use, it cannot compute the correct
   // secrets and services.
   const isKnown =
-    state.key === undefined || [fingerprints?.control, fingerprints?.next].includes(state.key);
+    state.key === null || [fingerprints?.control, fingerprints?.next].includes(state.key);
   if (fingerprints === null || !isKnown) return null;
   const inputs = {
     uid: state.uid,

@@ -50,7 +50,6 @@ function registerCluster(situation: ClusterSnapshot): Decision {
   const first = {
     ...adoptDefaultDurability(createInitialClusterState(record.spec.cluster, newUid, leaderEpoch)),
     image,
-    imageEpoch: leaderEpoch,
   };
   const view = buildClusterView(situation, first);
   const because = `cluster ${view.spec.cluster} is new and has no state record yet`;
@@ -80,7 +79,7 @@ function decideOn(view: ClusterView): Decision {
 
 function applicableRules({ situation, state }: ClusterView): readonly Rule[] {
   if (situation.record.deletion !== null) return deletionRules;
-  return state.rollback === undefined ? RULES : RULES.filter((each) => each.appliesDuringRollback);
+  return state.rollback === null ? RULES : RULES.filter((each) => each.appliesDuringRollback);
 }
 
 const mayAct = ({ actsWhilePaused }: Rule, view: ClusterView): boolean =>

@@ -12,7 +12,7 @@ export const MAX_RETAINED_INTERRUPTIONS = 5;
 
 /** The reported interruptions that are not in the history yet, oldest first. */
 export function findNewInterruptions(
-  { interruptions: known = {} }: Pick<ClusterState, 'interruptions'>,
+  { interruptions: known }: Pick<ClusterState, 'interruptions'>,
   server: string,
   reported: readonly PostgresInterruption[],
 ): readonly PostgresInterruption[] {

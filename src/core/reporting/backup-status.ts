@@ -114,7 +114,7 @@ function listLocalBackups({ servers }: ClusterView): readonly BackupStatus[] {
 export const buildScheduleStatuses = ({ spec, state }: ClusterView): readonly ScheduleStatus[] =>
   spec.backup.schedules.map(({ name, schedule, timeZone, suspend }) => {
     const scheduleState = state.schedules[name];
-    const failure = state.scheduleFailures?.find((each) => each.schedule === name);
+    const failure = state.scheduleFailures.find((each) => each.schedule === name);
     return {
       name,
       schedule,

@@ -261,7 +261,7 @@ export class ClusterController implements ClusterReconcileLoop {
 
   /** The new control key's fingerprint during a root key rotation, otherwise undefined. */
   get key(): string | undefined {
-    return this.#records.state?.key;
+    return this.#records.state?.key ?? undefined;
   }
 
   get spec(): StoredRecord<SpecRecord> | null {

@@ -66,7 +66,7 @@ async function captureHistories({ place, primary, wanted }: UpgradeLife): Promis
       const text = readFileSync(join(volume, 'pgswarm.json'), 'utf8');
       const { written, witnessed, lineage } = (JSON.parse(text) as { ledger: VolumeLedger }).ledger;
       expect((server === primary ? written.at(-1) : witnessed)?.term).to.equal(state.term);
-      expect(lineage.revision).to.equal(state.lineage?.revision);
+      expect(lineage.revision).to.equal(state.lineage.revision);
       return [server, text] as const;
     });
     return { state, volumes: Object.fromEntries(volumes) };

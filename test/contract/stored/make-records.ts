@@ -7,7 +7,7 @@ import {
   DRILL_RECOVERY_TARGET,
 } from '../../../src/core/backups/restore/scratch-restore';
 import { type Spec } from '../../../src/core/model/spec/spec';
-import { type ClusterState } from '../../../src/core/model/state';
+import { IDENTITY_DEFAULTS, type ClusterState } from '../../../src/core/model/state';
 import { running } from '../../support/cli-ports';
 import { specsRead } from '../spec';
 import { encodeSnapshot, recordsFile, storeOn, type Configs } from './records';
@@ -121,6 +121,7 @@ const STATES: Readonly<Record<string, Partial<ClusterState>>> = {
   recreated: {
     incarnation: 'second',
     predecessor: {
+      ...IDENTITY_DEFAULTS,
       uid: 'first',
       systemIdentifier: '7',
       logins: { clerk: { number: 2, isOverlapping: false } },

@@ -83,7 +83,7 @@ async function readRestoredRows(
 /** Restores the system that an undo has retired, from the archive of its primary. */
 async function readRetiredRows(life: UpgradeLife): Promise<readonly unknown[]> {
   const state = await life.place.store.read<ClusterState>(stateRecordName(CLUSTER));
-  const { systemIdentifier } = state!.value.retiredSystems![0]!;
+  const { systemIdentifier } = state!.value.retiredSystems[0]!;
   const archive = life.place.swarm.volume(archiveVolumeName(CLUSTER, 'pg2'));
   const [backup] = readdirSync(join(archive, systemIdentifier, 'backups'));
   return await readRestoredRows(life, 'pg2', { backup: backup! });

@@ -31,10 +31,10 @@ export class NoLoss implements Checker {
     const { replication, sharedStorage } = record.spec;
     const isAsynchronous =
       replication.isAsynchronous === true ||
-      (replication.synchronous === null && state.usesDefaultDurability !== true);
+      (replication.synchronous === null && !state.usesDefaultDurability);
     // S8 covers shared storage.
     const isExempt = isAsynchronous || sharedStorage !== undefined;
-    const isAccepted = state.request?.acceptsLoss === true || state.rollback !== undefined;
+    const isAccepted = state.request?.acceptsLoss === true || state.rollback !== null;
     this.#mayLose ||= isNewTerm && (isExempt || isAccepted);
   }
 

@@ -35,8 +35,8 @@ function onlyWithdrawsGuarantee(step: ReconcileStep, before: ClusterState): bool
   const expected = {
     ...before,
     events,
-    ...(lineage && { lineage }),
-    ...(overrideNotice && { overrideNotice }),
+    lineage,
+    overrideNotice: overrideNotice ?? before.overrideNotice,
     sync,
   };
   return !isDeepStrictEqual(sync, before.sync) && isDeepStrictEqual(step.next, expected);
@@ -49,7 +49,7 @@ function onlyGivesUpStandby(step: ReconcileStep, before: ClusterState): boolean 
   const isGivenUp = before.sync.wanted?.names.some(
     (name) => sync.wanted?.names.includes(name) !== true,
   );
-  const expected = { ...before, events, ...(lineage && { lineage }), sync };
+  const expected = { ...before, events, lineage, sync };
   return isGivenUp === true && isDeepStrictEqual(step.next, expected);
 }
 

@@ -20,7 +20,11 @@ import {
 import { NEXT_ROOT_KEY_SECRET, ROOT_KEY_SECRET } from '../../../src/core/base/names';
 import { buildRecoveryClusterFile } from '../../../src/core/availability/recovery-files/contents';
 import { applySpecDefaults } from '../../../src/core/reconcile/cluster-file/defaults';
-import { createInitialClusterState, type ClusterState } from '../../../src/core/model/state';
+import {
+  IDENTITY_DEFAULTS,
+  createInitialClusterState,
+  type ClusterState,
+} from '../../../src/core/model/state';
 import { recordKeyRotation } from '../../../src/core/reconcile/transitions/credentials';
 import { DockerService } from '../../support/docker-service';
 import { document } from '../../support/documents';
@@ -33,6 +37,7 @@ const FIXTURE = join(__dirname, '../../contract/stored/version-1.recovery');
 const PASSPHRASE = 'correct horse battery';
 const ROOT_KEY = '0123456789abcdef'.repeat(4);
 const IDENTITY = {
+  ...IDENTITY_DEFAULTS,
   uid: 'lost',
   systemIdentifier: '7',
   logins: { app: { number: 1, isOverlapping: false } },
@@ -197,7 +202,7 @@ describe('the recovery file', function () {
     expect(getEnvVariable(docker.spec!, 'PGSWARM_PAGE_SALT')).to.have.length(36);
     const records = await store.list();
     expect(records.map(({ name }) => name)).to.deep.equal(['pgswarm.orders.identity']);
-    expect(records[0]!.value).to.deep.include(IDENTITY).and.have.property('recovery');
+    expect(records[0]!.value).to.deep.include({ ...IDENTITY, recovery: { formerBootstrap: null } });
   });
 
   it('changes nothing if the passphrase, the file or the root key is wrong', async () => {

@@ -443,7 +443,7 @@ describe('commands', () => {
 
     it('rejects a role that is not in the cluster file', async () => {
       const ran = await type('password orders nobody --rotate');
-      expect([ran.code, ran.state.logins]).to.deep.equal([1, undefined]);
+      expect([ran.code, ran.state.logins]).to.deep.equal([1, null]);
       expect(ran.text).to.include('ALTER ROLE');
     });
   });

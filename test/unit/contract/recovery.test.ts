@@ -50,7 +50,7 @@ for (const version of versionsSince('0.3.0')) {
     for (const [cluster, expected] of Object.entries(PREDECESSORS)) {
       const { uid, predecessor } = await recreate(store, cluster);
       expect(predecessor).to.deep.include(expected);
-      const derived = await deriveCredentials(rootKey, cluster, { ...predecessor, uid });
+      const derived = await deriveCredentials(rootKey, cluster, { ...predecessor!, uid });
       expect(derived).to.deep.equal(credentials[cluster]);
     }
   };

@@ -17,6 +17,7 @@ import { type ClusterSnapshot } from '../../../src/core/model/situation';
 import { buildClusterView } from '../../../src/core/reconcile/build-view';
 import { type Spec } from '../../../src/core/model/spec/spec';
 import {
+  IDENTITY_DEFAULTS,
   createInitialClusterState,
   type ClusterState,
   type ClusterIdentity,
@@ -66,7 +67,7 @@ describe('the identity of a deleted cluster', () => {
     const state = await recreate(false, false);
     expect(state).to.include({ uid: 'first', incarnation: 'second' });
     expect(state.predecessor?.logins).to.deep.equal(logins);
-    expect(state.predecessor?.lastVolumes?.map(({ name }) => name)).to.eql(['pg1', 'pg2']);
+    expect(state.predecessor?.lastVolumes.map(({ name }) => name)).to.eql(['pg1', 'pg2']);
   });
 
   it('is discarded with the volumes', async () => {
@@ -80,6 +81,7 @@ describe('a cluster from a recovery file', () => {
     restore: buildBootstrapRestoreConfig({ remote: true, from, target: { latest: true } }),
   });
   const identity: ClusterIdentity = {
+    ...IDENTITY_DEFAULTS,
     uid: 'lost',
     systemIdentifier: running().state!.systemIdentifier,
     logins,

@@ -50,7 +50,7 @@ describe('operations that meet', () => {
     const ledger = { lineage: { revision: 1, terms: [], recordId: 'old' }, written: [] };
     const found = withReport(pair, 'pg2', { divergence: divergence('old'), ledger });
     const view = viewOf(found);
-    const { earlierDivergences = [] } = inheritTermHistory(view.state, view, view.primary!);
+    const { earlierDivergences } = inheritTermHistory(view.state, view, view.primary!);
     const adopted = withState(withReport(pair, 'pg2', { divergence: divergence('old') }), {
       earlierDivergences,
     });

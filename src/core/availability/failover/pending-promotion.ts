@@ -63,7 +63,7 @@ export const withAcknowledgedEnd = (
   state: ClusterState,
   acknowledged: WalPosition | undefined,
 ): ClusterState =>
-  state.promotion === undefined || acknowledged === undefined
+  state.promotion === null || acknowledged === undefined
     ? state
     : { ...state, promotion: { ...state.promotion, acknowledged } };
 
@@ -121,7 +121,7 @@ export function isStoppedCandidate(
   { state, primary }: ClusterView,
 ): boolean {
   if (report?.postgres.state !== 'stopped' || primary?.asPrimary != null) return false;
-  const reclone = state.reclones?.[name];
+  const reclone = state.reclones[name];
   if (reclone?.isRequired === true || report.restored !== null) return false;
   if (report.inconsistency !== undefined) return false;
   const { standbySignal } = report.postgres;

@@ -97,7 +97,7 @@ export function findListingState(
     const canOpen = hasData(server, view) && !isFailing(server, view) && !usesSharedStorage(view);
     return canOpen && workers.length > 0 ? 'opening' : 'unknown';
   }
-  const { retiredSystems = [], majorUpgrade: task } = view.state;
+  const { retiredSystems, majorUpgrade: task } = view.state;
   const hasEarlier = retiredSystems.length > 0 || task?.original !== undefined;
   const lacksEarlier = hasEarlier && majorUpgrade?.earlierBackups === undefined;
   const unfinished = workers.filter(

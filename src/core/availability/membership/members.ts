@@ -43,7 +43,8 @@ export const isDeclaredServer = ({ servers }: Spec, server: string): boolean =>
 
 /** Earlier versions did not record members, so any server that a failover relies on is one too. */
 function listRemovedMembers(spec: Spec, state: ClusterState): readonly Member[] {
-  const { members = [], primary, contract, change } = state;
+  const { primary, contract, change } = state;
+  const members = state.members ?? [];
   const names = new Set([
     ...members.map(({ name }) => name),
     ...[primary, change?.to].filter((name) => name != null),

@@ -22,7 +22,7 @@ const findHalts: Finder = ({ cluster, paused, rollback }) => [
           cancel: `Resume it first: pgswarm resume ${cluster}`,
         },
       ] as const)),
-  ...(rollback === undefined
+  ...(rollback === null
     ? []
     : ([
         {
@@ -111,7 +111,7 @@ const findRestart: Finder = ({ cluster, restart }) => {
 export const REVERT_UPDATE = 'To cancel it, revert the change that caused it.';
 
 /** Reclones run one at a time, in the order of their requests. */
-const findReclones: Finder = ({ cluster, reclones = {}, storageMove }) => [
+const findReclones: Finder = ({ cluster, reclones, storageMove }) => [
   ...Object.entries(reclones).map(([server, { id, isRequired }], index): Operation => ({
     kind: 'reclone',
     stage: stageOf(index === 0),
@@ -124,7 +124,7 @@ const findReclones: Finder = ({ cluster, reclones = {}, storageMove }) => [
         ? "It cannot be cancelled, because the server's data was discarded."
         : cancelWith(`reclone ${cluster} ${server} --cancel`),
   })),
-  ...(storageMove === undefined ? [] : [storageMove.server]).map((server): Operation => ({
+  ...(storageMove === null ? [] : [storageMove.server]).map((server): Operation => ({
     kind: 'reclone',
     stage: 'running',
     request: 'reclone',
@@ -166,7 +166,7 @@ const findDrill: Finder = ({ cluster, scratchRestore }) => {
   ];
 };
 
-const findLoads: Finder = ({ cluster, primary, load, fileLoads = [] }) => {
+const findLoads: Finder = ({ cluster, primary, load, fileLoads }) => {
   const servers = primary === null ? [] : [primary];
   const cancel = cancelWith(`load ${cluster} --cancel`);
   return [
@@ -193,7 +193,7 @@ const findLoads: Finder = ({ cluster, primary, load, fileLoads = [] }) => {
 
 const findImport: Finder = (state) => {
   const { cluster, import: task } = state;
-  if (task === undefined || !isClosedForImport(state)) return [];
+  if (task === null || !isClosedForImport(state)) return [];
   const { phase, cutover } = task;
   const isEnding = phase === 'cancelling' || phase === 'cancelled';
   const following: Operation = {
@@ -227,7 +227,7 @@ function describeUpgradeCancellation(cluster: string, phase: MajorUpgradePhase):
 }
 
 const findUpgrade: Finder = ({ cluster, majorUpgrade: task }) =>
-  task === undefined || task.phase === 'pending'
+  task === null || task.phase === 'pending'
     ? []
     : [
         {

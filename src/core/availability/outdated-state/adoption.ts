@@ -37,7 +37,7 @@ export function inheritTermHistory(
     ...adopted,
     term,
     lineage: { ...base, terms },
-    ...(earlierDivergences.length === 0 ? {} : { earlierDivergences }),
+    earlierDivergences,
   };
   const rollback =
     detectRollback({ ...view, state }) ??

@@ -16,7 +16,7 @@ export function withRollbackProtection(
   const { task } = assignment;
   const { rollback } = state;
   const lineage = getRecordTermHistory(state);
-  if (rollback !== undefined) {
+  if (rollback !== null) {
     const { forkAbove, evidence } = rollback;
     return forkAbove !== undefined && task.kind === 'primary'
       ? { ...assignment, lineage, task: { ...task, forkAbove } }
@@ -34,7 +34,7 @@ export function withRollbackProtection(
 }
 
 function hasDiscardedData({ name, lastReport }: ServerView, { reclones }: ClusterState): boolean {
-  const request = reclones?.[name];
+  const request = reclones[name];
   return request?.isRequired === true && lastReport?.reclonedFor !== request.id;
 }
 

@@ -28,7 +28,7 @@ export const containsTerm = ({ terms }: TermHistory, { term, id }: TermEntry): b
   terms.some((each) => each.term === term && each.id === id);
 
 export function getRecordTermHistory(state: ClusterState): RecordTermHistory {
-  const { term, lineage = { revision: 0, terms: [] } } = state;
+  const { term, lineage } = state;
   const recordId = state.incarnation ?? state.uid;
   const isListed = latestTerm(lineage).term === term;
   const terms = isListed ? lineage.terms : [...lineage.terms, { term, id: recordId }];
@@ -105,7 +105,7 @@ function isUnsafeToForget(before: ClusterState, next: ClusterState): boolean {
       state.contract,
       state.restore,
       state.load,
-      state.reclones ?? {},
+      state.reclones,
       state.storage,
       state.majorUpgrade?.phase,
       state.import?.phase,

@@ -90,7 +90,7 @@ export function buildRecoveryClusterFile(
     return { ...document, spec: { ...rehearsal, bootstrap: { restore } } };
   }
   const bootstrap = {
-    replacesOriginal: identity.isHeldCopy !== true,
+    replacesOriginal: !identity.isHeldCopy,
     restore: { ...restore, upload: true, ...source },
   };
   return { ...document, spec: { ...spec, bootstrap } };

@@ -43,7 +43,7 @@ export function summarizeForRecovery({
 
 export function describeOutdatedRecoveryFile(view: ClusterView): string | null {
   const { recoveryFile } = view.state;
-  if (recoveryFile === undefined) {
+  if (recoveryFile === null) {
     // After the loss of the site, only a recovery file leads to such a cluster's data.
     return view.spec.archive.remote === undefined
       ? null

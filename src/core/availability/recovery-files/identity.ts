@@ -11,42 +11,41 @@ import {
 } from '../../backups/restore/bootstrap';
 import { hasRetentionRules } from '../../backups/retention/pruning';
 import { type Spec, type SpecRecord } from '../../model/spec/spec';
-import { type ClusterState, type UpgradeMemory, type ClusterIdentity } from '../../model/state';
+import {
+  IDENTITY_DEFAULTS,
+  type ClusterState,
+  type UpgradeMemory,
+  type ClusterIdentity,
+} from '../../model/state';
 import { recordedStorage } from '../../swarm/storage/active';
 import { volumeSource } from '../../model/storage-location';
 import { type ServerWithStorage } from '../../model/types/storage';
 
 export const identityRecordName = (cluster: string): string => `pgswarm.${cluster}.identity`;
 
-export const selectUpgradeMemory = ({
-  retiredSystems,
-  systemChanges,
-  recomputedSystem,
-  recomputedAt,
-  loadedColumns,
-  unconfirmedColumns,
-  majorUpgrade,
-}: UpgradeMemory): UpgradeMemory => ({
-  ...(retiredSystems === undefined ? {} : { retiredSystems }),
-  ...(systemChanges === undefined ? {} : { systemChanges }),
-  ...(recomputedSystem === undefined ? {} : { recomputedSystem }),
-  ...(recomputedAt === undefined ? {} : { recomputedAt }),
-  ...(loadedColumns === undefined ? {} : { loadedColumns }),
-  ...(unconfirmedColumns === undefined ? {} : { unconfirmedColumns }),
-  ...(majorUpgrade?.phase === 'upgraded' || majorUpgrade?.phase === 'starting'
-    ? { majorUpgrade: { ...majorUpgrade, phase: 'upgraded' } }
-    : {}),
+export const selectUpgradeMemory = ({ majorUpgrade, ...memory }: UpgradeMemory): UpgradeMemory => ({
+  retiredSystems: memory.retiredSystems,
+  systemChanges: memory.systemChanges,
+  recomputedSystem: memory.recomputedSystem,
+  recomputedAt: memory.recomputedAt,
+  loadedColumns: memory.loadedColumns,
+  unconfirmedColumns: memory.unconfirmedColumns,
+  majorUpgrade:
+    majorUpgrade?.phase === 'upgraded' || majorUpgrade?.phase === 'starting'
+      ? { ...majorUpgrade, phase: 'upgraded' }
+      : null,
 });
 
 export function clusterIdentity(state: ClusterState): ClusterIdentity {
   const { uid, systemIdentifier, logins, isHeldCopy, predecessor, retention } = state;
-  if (systemIdentifier === null && predecessor !== undefined) return predecessor;
+  if (systemIdentifier === null && predecessor !== null) return predecessor;
   return {
+    ...IDENTITY_DEFAULTS,
     uid,
     systemIdentifier,
-    ...(logins === undefined ? {} : { logins }),
-    ...(isHeldCopy === undefined ? {} : { isHeldCopy }),
-    ...(retention && hasRetentionRules(retention.local) ? { hadRetentionPolicy: true } : {}),
+    logins,
+    isHeldCopy,
+    hadRetentionPolicy: retention !== null && hasRetentionRules(retention.local),
     ...selectUpgradeMemory(state),
   };
 }
@@ -68,7 +67,7 @@ export function describeAbandonedLocation(
   server: ServerWithStorage,
   tag: VolumeTag,
 ): string | null {
-  const last = predecessor?.lastVolumes?.find(({ name }) => name === server.name);
+  const last = predecessor?.lastVolumes.find(({ name }) => name === server.name);
   if (last === undefined || last.volumeId === tag.volumeId) return null;
   const [declared, current] = [server, last].map((each) => volumeSource(cluster, each, 'data'));
   return declared === current
@@ -94,7 +93,7 @@ export const chooseIdentity = (
 ): ClusterIdentity | null =>
   deployedUid === undefined || stored?.uid === deployedUid
     ? stored
-    : { uid: deployedUid, systemIdentifier: null };
+    : { ...IDENTITY_DEFAULTS, uid: deployedUid, systemIdentifier: null };
 
 /** Applies a stored identity to a new state record. */
 export const withIdentity = (state: ClusterState, identity: ClusterIdentity): ClusterState => ({
@@ -110,7 +109,7 @@ export const withIdentity = (state: ClusterState, identity: ClusterIdentity): Cl
  * was created.
  */
 export function isRecoverySourceMissing(spec: Spec, { predecessor }: ClusterState): boolean {
-  if (predecessor?.recovery === undefined) return false;
+  if (predecessor?.recovery == null) return false;
   const restore = spec.bootstrap?.restore;
   if (restore === undefined) return true;
   if (isRestoringFromOwnBackup(spec) && restore.target.point.kind === 'latest') return false;

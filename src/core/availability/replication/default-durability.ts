@@ -13,7 +13,7 @@ export const omitsDurability = ({ replication }: Pick<Spec, 'replication'>): boo
 
 /** Whether the cluster is asynchronous only because it was created when that was the default. */
 export const hasFormerDefault = (spec: Spec, state: ClusterState | null): boolean =>
-  omitsDurability(spec) && state !== null && state.usesDefaultDurability !== true;
+  omitsDurability(spec) && state !== null && !state.usesDefaultDurability;
 
 export const withFormerDefault = (spec: Spec, state: ClusterState | null): Spec =>
   hasFormerDefault(spec, state)
@@ -21,7 +21,7 @@ export const withFormerDefault = (spec: Spec, state: ClusterState | null): Spec 
     : spec;
 
 export const adoptDefaultDurability = (state: ClusterState): ClusterState =>
-  state.usesDefaultDurability === true ? state : { ...state, usesDefaultDurability: true };
+  state.usesDefaultDurability ? state : { ...state, usesDefaultDurability: true };
 
 /**
  * Returns the declared settings, or else the default: commits wait for one of the standbys that

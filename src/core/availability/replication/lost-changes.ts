@@ -25,7 +25,7 @@ export function findSubscriptionsAtRisk(
   const isUnguarded =
     spec.replication.synchronous === null ||
     (state.change ?? state.lastChange)?.isUnguarded === true ||
-    state.restoredTerms?.includes(term) === true;
+    state.restoredTerms.includes(term);
   if (!isUnguarded) return [];
   const oids = servers.flatMap((server) =>
     (server?.lastReport?.logical?.subscriptions ?? []).flatMap(({ oid }) => oid ?? []),

@@ -18,7 +18,7 @@ export interface PendingReclone {
 
 /** Lists the pending reclone requests, oldest first. */
 export const listPendingReclones = ({ state, servers }: ClusterView): readonly PendingReclone[] =>
-  Object.entries(state.reclones ?? {}).map(([name, { id }]) => ({
+  Object.entries(state.reclones).map(([name, { id }]) => ({
     name,
     id,
     server: servers.find((each) => each.name === name) ?? null,
@@ -48,7 +48,7 @@ function mayOvertake(
   if (asStandby === null && report?.busy != null) return true;
   const isStuck =
     server?.report == null ? hasReportGracePeriodElapsed(view) : isServerStuck(server, view);
-  return isStuck && (asStandby === null || view.state.reclones?.[name]?.isRequired === true);
+  return isStuck && (asStandby === null || view.state.reclones[name]?.isRequired === true);
 }
 
 /** Why a requested reclone must wait; null if it can proceed. */
@@ -82,7 +82,7 @@ export function describeRecloneOutcome(
   { name, id, server }: PendingReclone,
   view: ClusterView,
 ): string | null {
-  const isRequired = view.state.reclones?.[name]?.isRequired === true;
+  const isRequired = view.state.reclones[name]?.isRequired === true;
   if (server === null || (server.isRemoved && !isRequired)) {
     return `${name} is no longer in the spec`;
   }

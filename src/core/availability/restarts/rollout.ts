@@ -152,11 +152,11 @@ function isUpdateRequested(
   { spec, state, servers, situation }: ClusterView,
   name: string,
 ): boolean {
-  if (state.key !== undefined || situation.fingerprints?.next !== undefined) return true;
+  if (state.key !== null || situation.fingerprints?.next !== undefined) return true;
   const service = servers.find((each) => each.name === name)?.service ?? undefined;
   const hasImportEnded = findImportSource(spec, state).importSource === undefined;
   if (hasImportEnded && mountsSecret(service?.spec, IMPORT_SECRET_FILE)) return true;
   const image = readServiceImage(service);
   const wanted = spec.image ?? state.image;
-  return wanted !== undefined && image != null && !isSameImage(wanted, image);
+  return wanted !== null && image != null && !isSameImage(wanted, image);
 }

@@ -46,7 +46,7 @@ export function describeEarlierExpiry(
 ): string {
   const { state } = view;
   const { keep, maxAgeMs } = withTiersAsWindow(rules);
-  const retired = state.retiredSystems?.find((each) => each.systemIdentifier === systemIdentifier);
+  const retired = state.retiredSystems.find((each) => each.systemIdentifier === systemIdentifier);
   if (keep === null && maxAgeMs === null) return 'never';
   if (state.majorUpgrade?.original !== undefined) return 'not before --accept';
   if (retired === undefined) return 'never';

@@ -21,8 +21,8 @@ export const parseSystemChanges = (names: readonly string[]): readonly SystemCha
   });
 
 export function listSystemChanges(state: ClusterState): readonly SystemChange[] {
-  const { systemChanges, systemIdentifier: to, retiredSystems = [], majorUpgrade } = state;
-  if (systemChanges !== undefined || to === null) return systemChanges ?? [];
+  const { systemChanges, systemIdentifier: to, retiredSystems, majorUpgrade } = state;
+  if (systemChanges.length > 0 || to === null) return systemChanges;
   return [
     ...retiredSystems,
     ...(majorUpgrade?.original === undefined ? [] : [majorUpgrade.original]),

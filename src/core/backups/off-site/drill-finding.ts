@@ -33,9 +33,9 @@ const isInconclusive = (problem: ScratchRestoreResult['problem']): boolean =>
   problem !== null && INCONCLUSIVE.has(problem.reason);
 
 export function updateDrillFinding(
-  previous: RestoreDrillFinding | undefined,
+  previous: RestoreDrillFinding | null,
   { id, at, isRemote, problem, damage }: ScratchRestoreResult,
-): RestoreDrillFinding | undefined {
+): RestoreDrillFinding | null {
   if (isRemote !== true) return previous;
   if (damage === undefined) {
     return isInconclusive(problem)
@@ -57,11 +57,11 @@ export function updateDrillFinding(
  * damage appears in the uploader's report.
  */
 export function findUnresolvedDrillFailure(
-  finding: RestoreDrillFinding | undefined,
+  finding: RestoreDrillFinding | null,
   isChecked: boolean,
   cluster: string,
 ): { readonly reason: Reason; readonly because: string } | null {
-  if (finding === undefined) return null;
+  if (finding === null) return null;
   const { at, damage, failure } = finding;
   if (failure !== null) {
     const because = `a restore drill from the off-site copy failed: ${failure}. After correcting the cause, run: pgswarm drill ${cluster} --remote`;

@@ -23,7 +23,7 @@ export function listSuspectParts({
   offSiteDamage: known,
 }: ClusterState): DrillCorruptionReport | undefined {
   const parts = finding?.damage?.parts ?? [];
-  if (known === undefined) return finding === undefined ? undefined : { id: finding.id, parts };
+  if (known === null) return finding === null ? undefined : { id: finding.id, parts };
   const id = `${finding?.id ?? ''}+${known.reports.at(-1) ?? ''}`;
   return { id, parts: [...new Set([...parts, ...known.parts])] };
 }

@@ -115,7 +115,7 @@ function areOldKeysNeeded(
   // After a change of store, the previous one has the only backups. A damaged one may yet be repaired.
   if (obstacle?.reason === 'NoBackup' || loss !== undefined) return null;
   const { retiredSystems, majorUpgrade } = view.state;
-  const hasOtherSystems = (retiredSystems ?? majorUpgrade?.original) !== undefined;
+  const hasOtherSystems = retiredSystems.length > 0 || majorUpgrade?.original !== undefined;
   return hasOtherSystems && countsAllSystems !== true ? null : false;
 }
 

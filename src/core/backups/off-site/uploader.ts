@@ -70,7 +70,7 @@ export function buildUploadContext({
   // A recreated cluster reuses its predecessor's UID, but may have a different WAL history. Send
   // `incarnation` instead, which is unique to this state record, so that the new cluster does not
   // inherit ownership of the off-site location.
-  const { incarnation: clusterUid = state.uid } = state;
+  const clusterUid = state.incarnation ?? state.uid;
   const drill = listSuspectParts(state);
   const context = {
     clusterUid,

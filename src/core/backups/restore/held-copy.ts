@@ -30,7 +30,7 @@ export function withCopyHold(first: ClusterState, spec: Spec): ClusterState {
 export const isHeldCopy = ({ spec, state }: Pick<ClusterView, 'spec' | 'state'>): boolean =>
   state.systemIdentifier === null
     ? spec.bootstrap?.restore !== undefined && !replacesOriginal(spec)
-    : state.isHeldCopy === true;
+    : state.isHeldCopy;
 
 const listSchedulers = (settings: Pick<InstanceSettings, 'parameters'>): readonly string[] =>
   ['pg_cron', 'timescaledb'].filter(

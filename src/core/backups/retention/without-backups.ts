@@ -31,7 +31,7 @@ export function findOldestNeededLsn(view: ClusterView): Lsn | null {
 const mayNeedOlderWal = ({ spec, state, servers }: ClusterView): boolean =>
   spec.archive.remote !== undefined ||
   [state.backup, state.restore, state.change, state.majorUpgrade, state.rollback].some(
-    (operation) => operation != null,
+    (operation) => operation !== null,
   ) ||
   [
     ...spec.backup.schedules,

@@ -21,7 +21,7 @@ export interface ImportStatus {
 /** Returns the primary's report, unless it is stale or answers an earlier order. */
 export function findCurrentImportReport({ state, primary }: ClusterView): ImportReport | null {
   const report = primary?.asPrimary == null ? null : primary.report;
-  if (state.import === undefined || report?.import === undefined) return null;
+  if (state.import === null || report?.import === undefined) return null;
   const order = buildImportOrder(state.import, report.bootId);
   return JSON.stringify(order) === JSON.stringify(report.import.order) ? report.import : null;
 }
@@ -30,7 +30,7 @@ export function findCurrentImportReport({ state, primary }: ClusterView): Import
 export function buildImportStatus(view: ClusterView): { readonly import?: ImportStatus } {
   const { state, spec, servers } = view;
   const isDeclared = spec.bootstrap?.import !== undefined;
-  if (state.import === undefined) {
+  if (state.import === null) {
     const copying = servers.find(({ name }) => name === state.initializingServer);
     return isDeclared && copying !== undefined ? { import: buildCopyStatus(copying) } : {};
   }

@@ -29,7 +29,7 @@ export function withMajorUpgrade(
   const { state, situation } = view;
   const { kept, hasUndoCopy } = server.lastReport?.majorUpgrade ?? {};
   const hasKeptData = (kept ?? hasUndoCopy) !== undefined;
-  const isConcerned = (state.majorUpgrade ?? state.retiredSystems) !== undefined || hasKeptData;
+  const isConcerned = state.majorUpgrade !== null || state.retiredSystems.length > 0 || hasKeptData;
   if (!isConcerned || situation.record.deletion !== null) return assignment;
   if (state.majorUpgrade?.phase === 'undoing') {
     // The roll call proves that a report was sent after this order, and ends lease extensions.
@@ -167,7 +167,7 @@ const isOffSiteCopyComplete = ({ remote }: NonNullable<ServerView['report']>): b
 /** An archive is copied only once it is retired, because an undo would write to it again. */
 function decideOnArchives(view: ClusterView, includesOffSite: boolean): UpgradeFollowUp {
   const expiry = listExpiredArchives(view, includesOffSite);
-  const retained = (view.state.retiredSystems ?? [])
+  const retained = view.state.retiredSystems
     .map(({ systemIdentifier }) => systemIdentifier)
     .filter((id) => expiry.expired?.includes(id) !== true);
   return retained.length === 0 ? expiry : { ...expiry, retained };
@@ -176,7 +176,7 @@ function decideOnArchives(view: ClusterView, includesOffSite: boolean): UpgradeF
 export function listExpiredArchives(view: ClusterView, includesOffSite: boolean): UpgradeFollowUp {
   const { state, spec, situation } = view;
   // While an upgrade can be undone, the current system's backups may yet become obsolete.
-  if (state.retiredSystems === undefined || state.majorUpgrade?.original !== undefined) return {};
+  if (state.retiredSystems.length === 0 || state.majorUpgrade?.original !== undefined) return {};
   const backups = listUsableBackups(view);
   const retired = state.retiredSystems.map((each) => ({
     ...each,

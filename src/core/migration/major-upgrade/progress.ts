@@ -66,7 +66,7 @@ export function findResumed(view: ClusterView, phase: MajorUpgradePhase): Starte
   if (task === null || !isPrimaryWritable(view)) return null;
   if (canAcknowledgeCommits(state, situation.observation.reports)) return task;
   const isLate =
-    Date.parse(situation.now) - (state.systemChanges?.at(-1)?.atMs ?? 0) > STANDBY_TIMEOUT_MS;
+    Date.parse(situation.now) - (state.systemChanges.at(-1)?.atMs ?? 0) > STANDBY_TIMEOUT_MS;
   const isFailing = (each: ServerView): boolean =>
     (each.report?.problem ?? findDataVolumeProblem(each, view)) !== null;
   const present = eligibleSyncStandbys(view, state.primary)

@@ -258,9 +258,7 @@ export function findOutdated(
 
 /** The outdated columns whose recomputation no user has confirmed. */
 export const findUnconfirmedColumns = (view: ClusterView): TruncatedNameList | null =>
-  isRecomputed(view.state)
-    ? (view.state.unconfirmedColumns ?? null)
-    : findOutdated(view, 'columns');
+  isRecomputed(view.state) ? view.state.unconfirmedColumns : findOutdated(view, 'columns');
 
 function describePendingIndexes(view: ClusterView): string | null {
   const { workers = [], contents } = view.primary?.report ?? {};

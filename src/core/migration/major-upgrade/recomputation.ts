@@ -6,13 +6,11 @@ import { formatNameList, MAX_LISTED_NAMES } from '../../postgres/contents';
 import { type TruncatedNameList } from '../../postgres/types';
 import { type ClusterState } from '../../model/state';
 
-export function withdrawRecomputation({
-  unconfirmedColumns: _,
-  ...state
-}: ClusterState): ClusterState {
-  const { recomputedSystem, ...rest } = state;
-  return recomputedSystem === undefined ? state : rest;
-}
+export const withdrawRecomputation = (state: ClusterState): ClusterState => ({
+  ...state,
+  recomputedSystem: null,
+  unconfirmedColumns: null,
+});
 
 export const recordRecomputation = (
   state: ClusterState,
@@ -21,7 +19,7 @@ export const recordRecomputation = (
 ): ClusterState => ({ ...withdrawRecomputation(state), recomputedSystem, recomputedAt });
 
 export const isRecomputed = ({ recomputedSystem, systemIdentifier }: ClusterState): boolean =>
-  recomputedSystem === systemIdentifier;
+  recomputedSystem !== null && recomputedSystem === systemIdentifier;
 
 export const truncateNames = (names: readonly string[]): TruncatedNameList => ({
   count: names.length,

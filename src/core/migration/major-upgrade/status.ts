@@ -48,7 +48,7 @@ export function buildMajorUpgradeStatus(view: ClusterView): {
   const earlierBackups = listEarlierBackups(view);
   const backups = earlierBackups.length === 0 ? {} : { earlierBackups };
   const task = view.state.majorUpgrade;
-  if (task === undefined) return backups;
+  if (task === null) return backups;
   const { from, to, phase, rehearsal } = task;
   const warnings = task.warnings ?? (rehearsal?.problem === null ? rehearsal.warnings : []);
   return {

@@ -23,7 +23,7 @@ export const listFileSources = ({
  * source may start the cluster, so that a disaster recovery does not stop.
  */
 const wasManagedBy = ({ fileSources, recovery }: ClusterIdentity, source: FileSource): boolean =>
-  fileSources?.includes(source) ?? recovery !== undefined;
+  fileSources?.includes(source) ?? recovery !== null;
 
 export function divideClusters(
   source: FileSource,

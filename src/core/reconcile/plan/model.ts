@@ -337,7 +337,7 @@ function simulateDeclaredObjects(
 ): Pick<Report, 'declared'> {
   const { logins } = state;
   if ((spec.roles ?? spec.databases ?? logins ?? declared) === undefined) return {};
-  const done = logins === undefined ? {} : { loginsDone: JSON.stringify(logins) };
+  const done = logins === null ? {} : { loginsDone: JSON.stringify(logins) };
   return { declared: { problem: null, passwordsChanged: [], ...declared, ...done, isDone: true } };
 }
 

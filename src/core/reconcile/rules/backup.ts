@@ -145,7 +145,7 @@ export const backupRules: readonly Rule[] = [
     about:
       'The last backup failed, a schedule has an unresolved failure, or a scheduled backup is overdue.',
     when: ({ state, situation }) => {
-      const failures = state.scheduleFailures ?? [];
+      const failures = state.scheduleFailures;
       if (failures.length > 0) {
         return {
           reason: 'BackupFailed',
@@ -156,7 +156,7 @@ export const backupRules: readonly Rule[] = [
       return findBackupProblem(state.lastBackup, dueAt, situation.now);
     },
     because: ({ message }, { spec, state }) => {
-      const method = state.scheduleFailures?.[0]?.method ?? state.lastBackup?.method ?? 'base';
+      const method = state.scheduleFailures[0]?.method ?? state.lastBackup?.method ?? 'base';
       const option = method === 'base' ? '' : ` --method ${method}`;
       return `${message}; to take a backup, run: pgswarm backup ${spec.cluster}${option}`;
     },
@@ -241,7 +241,7 @@ const canTakeBackup = (server: ServerView, view: ClusterView): boolean =>
   server.asPrimary !== null ||
   (server.asStandby !== null &&
     isReplicatingAsConfigured(server, view) &&
-    view.state.reclones?.[server.name] === undefined &&
+    view.state.reclones[server.name] === undefined &&
     view.state.storageMove?.server !== server.name &&
     server.asStandby.isWarm !== true);
 

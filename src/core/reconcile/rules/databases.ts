@@ -77,7 +77,7 @@ function findLogicalDifference({ spec, state, primary }: ClusterView): LogicalDi
   const report = primary?.report ?? null;
   if (report === null || report.postgres.state !== 'primary') return null;
   const { publications = [], subscriptions = [], roles = [] } = spec;
-  const isWanted = publications.length + (state.isHeldCopy === true ? 0 : subscriptions.length) > 0;
+  const isWanted = publications.length + (state.isHeldCopy ? 0 : subscriptions.length) > 0;
   const isKnown = (report.protocol ?? 1) >= PROTOCOL_0_2_0;
   const name = primary?.name ?? '';
   if (!isKnown && (isWanted || roles.some(({ replication }) => replication === true))) {
@@ -137,14 +137,14 @@ function describeMissingChanges(
  */
 function listMissingDatabases({ spec, state, primary }: ClusterView): readonly MissingDatabase[] {
   const report = primary?.asPrimary == null ? undefined : primary.report?.declared;
-  const recorded = state.missingDatabases?.map(({ dropLsn: _, ...database }) => database);
+  const recorded = state.missingDatabases.map(({ dropLsn: _, ...database }) => database);
   const missingDatabases = (report?.isDone === true ? report.missingDatabases : recorded) ?? [];
   const declared = [spec.postgres.database, ...(spec.databases ?? []).map(({ name }) => name)];
   return missingDatabases.filter(({ name }) => declared.includes(name));
 }
 
 function describeMissingDatabaseChange(view: ClusterView): string | null {
-  const [before, after] = [view.state.missingDatabases ?? [], listMissingDatabases(view)];
+  const [before, after] = [view.state.missingDatabases, listMissingDatabases(view)];
   const only = (these: typeof after, others: typeof after): typeof after =>
     these.filter(({ name }) => others.every((other) => other.name !== name));
   const changes = [
@@ -171,9 +171,7 @@ export const databaseRules: readonly Rule[] = [
     when: describeMissingDatabaseChange,
     because: (message) => message,
     steps: (message, view) => {
-      const { missingDatabases: _, ...state } = view.state;
-      const missingDatabases = listMissingDatabases(view);
-      const next = missingDatabases.length === 0 ? state : { ...state, missingDatabases };
+      const next = { ...view.state, missingDatabases: listMissingDatabases(view) };
       return buildStateUpdateSteps(next, { summary: 'record the missing databases', message });
     },
   }),

@@ -14,9 +14,7 @@ import { findOperationBlocker } from '../../availability/operations/active';
  * versions did not record the image.
  */
 function unrecordedImage({ state, swarm }: ClusterView): string | null {
-  return state.image === undefined && swarm !== null
-    ? getRunningImage(state, swarm.services)
-    : null;
+  return state.image === null && swarm !== null ? getRunningImage(state, swarm.services) : null;
 }
 
 /** Returns the operator's image if the servers should be upgraded to it now, and null otherwise. */
@@ -24,7 +22,7 @@ function dueImage(view: ClusterView): string | null {
   const { state, spec, situation, primary } = view;
   const { window } = spec.update;
   const { image, now } = situation;
-  const isConcerned = spec.image === null && state.image !== undefined;
+  const isConcerned = spec.image === null && state.image !== null;
   if (window === undefined || !isConcerned || isSameImage(state.image, image)) return null;
   const isIdle = state.restart === null && findOperationBlocker(view, 'update') === null;
   return isIdle && primary?.asPrimary != null && isInUpdateWindow(window, now) ? image : null;

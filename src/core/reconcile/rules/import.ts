@@ -69,7 +69,7 @@ function findCopyResult(view: ClusterView): Transition | null {
 function findUnrecordedCutover(view: ClusterView): Transition | null {
   const task = view.state.import;
   const report = findCurrentImportReport(view);
-  if (task === undefined || report?.state !== 'complete') return null;
+  if (task === null || report?.state !== 'complete') return null;
   const isCutOver =
     task.phase === 'following' || (task.phase === 'cancelling' && report.isCutOver === true);
   return isCutOver

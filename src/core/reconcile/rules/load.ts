@@ -71,7 +71,7 @@ export const dumpLoadRules: readonly Rule[] = [
   rule<FileLoad>({
     id: 'file-load-check',
     about: 'Notes the time at which a command that loads a file has renewed its entry.',
-    when: ({ state }) => state.fileLoads?.find(({ checkedAt }) => checkedAt === undefined) ?? null,
+    when: ({ state }) => state.fileLoads.find(({ checkedAt }) => checkedAt === undefined) ?? null,
     because: ({ by }) => `${by} is loading a file`,
     // An event for each renewal would displace more important ones.
     steps: (load, { state, situation }) => [
@@ -100,7 +100,7 @@ function findAbandonedFileLoad({ state, situation, nowMs }: ClusterView): FileLo
   if (nowMs - situation.observation.leadingSinceMs < FILE_LOAD_EXPIRY_MS) return null;
   const isExpired = ({ checkedAt = situation.now }: FileLoad): boolean =>
     Math.abs(Date.parse(situation.now) - Date.parse(checkedAt)) > FILE_LOAD_EXPIRY_MS;
-  return state.fileLoads?.find(isExpired) ?? null;
+  return state.fileLoads.find(isExpired) ?? null;
 }
 
 function findLoadResult(view: ClusterView): DumpLoadResult | null {

@@ -40,7 +40,7 @@ function findUnrecordedDivergence({ servers, state }: ClusterView): ServerDiverg
   if (state.systemIdentifier === null) return null;
   for (const server of servers) {
     const divergence = server.report?.divergence ?? null;
-    if (divergence === null || state.earlierDivergences?.includes(divergence.keptIn) === true) {
+    if (divergence === null || state.earlierDivergences.includes(divergence.keptIn)) {
       continue;
     }
     const isKnown = state.losses.some(
@@ -146,7 +146,7 @@ function withoutBrokenGuarantee(
     (isRestorePoint !== true &&
       confirmed?.term === term &&
       findLostConfirmation(confirmed, state.primary ?? '', fromLsn) !== null);
-  if (!isBroken || state.synchronousTerms === undefined) return state;
+  if (!isBroken) return state;
   return { ...state, synchronousTerms: state.synchronousTerms.filter((each) => each !== term) };
 }
 

@@ -107,7 +107,7 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
     about: 'Records a major upgrade when the spec declares a later version than that of the data.',
     when: (view) => {
       const [from, to] = [view.spec.postgres.version, declaredVersion(view)];
-      return view.state.majorUpgrade === undefined && to > from ? { from, to } : null;
+      return view.state.majorUpgrade === null && to > from ? { from, to } : null;
     },
     because: ({ from, to }) => `the spec declares PostgreSQL ${to}, but the data is from ${from}`,
     steps: ({ from, to }, { state, generation }) =>

@@ -26,13 +26,16 @@ export const disasterRecoveryRules: readonly Rule[] = [
     id: 'copy-replaces-original',
     about:
       'Resumes the subscriptions and scheduled jobs of a restored cluster that replaces its source.',
-    when: ({ spec, state }) => (state.isHeldCopy === true && replacesOriginal(spec) ? true : null),
+    when: ({ spec, state }) => (state.isHeldCopy && replacesOriginal(spec) ? true : null),
     because: () => 'the cluster file declares that this copy replaces the original',
-    steps: (_, { state: { isHeldCopy: _held, ...state } }) =>
-      buildStateUpdateSteps(state, {
-        summary: 'resume the declared subscriptions and the scheduled jobs',
-        message: 'resuming the declared subscriptions and the scheduled jobs',
-      }),
+    steps: (_, { state }) =>
+      buildStateUpdateSteps(
+        { ...state, isHeldCopy: false },
+        {
+          summary: 'resume the declared subscriptions and the scheduled jobs',
+          message: 'resuming the declared subscriptions and the scheduled jobs',
+        },
+      ),
   }),
   rule<LoginRotations>({
     id: 'passwords-inherit',

@@ -15,7 +15,7 @@ export const retentionRules: readonly Rule[] = [
   rule<ActiveRetention>({
     id: 'retention-record',
     // The servers keep deleting expired backups, so the policy must be on record before an edit.
-    actsWhilePaused: ({ state }) => state.retention === undefined,
+    actsWhilePaused: ({ state }) => state.retention === null,
     about: `Records the retention policy. A stricter policy takes effect after ${RETENTION_DELAY_TEXT}.`,
     when: (view) => {
       const { state, situation } = view;
@@ -26,7 +26,7 @@ export const retentionRules: readonly Rule[] = [
         : (findPendingRetention(view) ?? undefined);
       if (pending !== undefined && pending.remainingMs <= 0) return pending.policy;
       const isRecorded =
-        state.retention !== undefined &&
+        state.retention !== null &&
         isSameRetention(state.retention, active) &&
         state.retention.pending === pending;
       const { isUnknown } = state.retention ?? {};

@@ -70,7 +70,7 @@ export const rollbackRules: readonly Rule[] = [
       "Stops all servers when the history stored on a data volume shows that the state record or the primary's volume was rolled back.",
     when: (view) => {
       const { rollback } = view.state;
-      const isHeld = rollback !== undefined && rollback.forkAbove === undefined;
+      const isHeld = rollback !== null && rollback.forkAbove === undefined;
       return isHeld ? null : detectRollback(view);
     },
     because: ({ evidence }) => evidence,
@@ -88,7 +88,7 @@ export const rollbackRules: readonly Rule[] = [
     about:
       'Cancels pending requests if the state record was rolled back within the current term. Failover cannot rely on the synchronous standbys until they have been verified again.',
     when: (view) =>
-      view.state.rollback === undefined
+      view.state.rollback === null
         ? (view.servers.find((server) => getRecordFreshness(server, view) === 'behind') ?? null)
         : null,
     because: ({ name }) => `${name} has seen a later revision of the cluster state`,
@@ -123,7 +123,7 @@ export const rollbackRules: readonly Rule[] = [
     appliesDuringRollback: true,
     about:
       'After the state record or a volume has been rolled back, waits until a user has chosen which data to keep and the chosen server has been promoted.',
-    when: ({ state }) => state.rollback ?? null,
+    when: ({ state }) => state.rollback,
     because: (rollback, view) =>
       rollback.forkAbove === undefined ? describeHold(rollback, view) : describeFork(view),
     condition: ({ reason, forkAbove }) => ({

@@ -8,11 +8,7 @@ import { type ScheduleFailure } from '../../model/types/backup';
 import { type ClusterView } from '../../model/situation';
 import { type ScheduleSpec } from '../../model/spec/spec';
 import { type ClusterState, type ScheduleState } from '../../model/state';
-import {
-  recordScheduledBackupRequest,
-  setBackupSchedules,
-  setScheduleFailures,
-} from '../transitions/backups';
+import { recordScheduledBackupRequest, setBackupSchedules } from '../transitions/backups';
 import { describeTaskWait, chooseBackupServer } from './backup';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { findOperationBlocker } from '../../availability/operations/active';
@@ -38,7 +34,7 @@ export const backupScheduleRules: readonly Rule[] = [
       const { schedules } = state;
       const declared = view.spec.backup.schedules.filter(({ suspend }) => !suspend);
       const isFollowed =
-        declaredScheduleFailures(view).length === (state.scheduleFailures?.length ?? 0) &&
+        declaredScheduleFailures(view).length === state.scheduleFailures.length &&
         declared.length === Object.keys(schedules).length &&
         declared.every((each) => isSame(each, schedules[each.name]));
       return isFollowed ? null : desiredSchedules(declared, view);
@@ -46,10 +42,10 @@ export const backupScheduleRules: readonly Rule[] = [
     because: (schedules) => `the backup schedules have changed: ${describe(schedules)}`,
     steps: (schedules, view) =>
       buildStateUpdateSteps(
-        setScheduleFailures(
-          setBackupSchedules(view.state, schedules),
-          declaredScheduleFailures(view),
-        ),
+        {
+          ...setBackupSchedules(view.state, schedules),
+          scheduleFailures: declaredScheduleFailures(view),
+        },
         {
           summary: 'update the backup schedules',
           message: `backup schedules updated: ${describe(schedules)}`,
@@ -121,7 +117,7 @@ function needsNewChain({ incremental }: ScheduleSpec, view: ClusterView): boolea
 
 /** Returns the recorded backup failures for the schedules that are still in the spec. */
 const declaredScheduleFailures = ({ spec, state }: ClusterView): readonly ScheduleFailure[] =>
-  (state.scheduleFailures ?? []).filter(({ schedule }) =>
+  state.scheduleFailures.filter(({ schedule }) =>
     spec.backup.schedules.some(({ name }) => name === schedule),
   );
 

@@ -120,7 +120,7 @@ export const storageRules: readonly Rule[] = [
     id: 'storage-move-cancel',
     about:
       'Cancels the relocation of a server to new storage if the server has been promoted or removed.',
-    when: (view) => (findMovingServer(view) === null ? (view.state.storageMove ?? null) : null),
+    when: (view) => (findMovingServer(view) === null ? view.state.storageMove : null),
     because: ({ server }) => `${server} is no longer a standby`,
     steps: ({ server }, { state }) =>
       buildStateUpdateSteps(clearStorageMove(state, server), {
@@ -134,7 +134,7 @@ export const storageRules: readonly Rule[] = [
     when: (view) => {
       const server = findMovingServer(view);
       const isReady = server !== null && findMoveObstacle(server, view) === null;
-      return isReady ? (view.state.storageMove ?? null) : null;
+      return isReady ? view.state.storageMove : null;
     },
     because: ({ server }) => `the new data location for ${server} is empty`,
     steps: (move, { state, spec }) =>

@@ -105,7 +105,7 @@ function isWaitingInVain(view: ClusterView): boolean {
 
 /** Why a cluster from before 0.6.0 gets the default now, or null if it does not. */
 function findAdoptionCause({ state, situation, spec }: ClusterView): string | null {
-  if (state.usesDefaultDurability === true) return null;
+  if (state.usesDefaultDurability) return null;
   if (!omitsDurability(situation.record.spec)) {
     return 'the cluster file sets replication.synchronous';
   }

@@ -10,7 +10,6 @@ import {
   type DumpLoadRequest,
   type DumpLoadResult,
   type DumpLoadTask,
-  type ScheduleFailure,
 } from '../../model/types/backup';
 import {
   type ScratchRestoreRequest,
@@ -42,29 +41,19 @@ export function recordBackupResult(state: ClusterState, result: BackupResult): C
   const { request } = state.backup;
   const { schedule, method, isAutomatic, retries = 0 } = request;
   const isRetried = retries > 0 && result.problem !== null && result.isCancelled !== true;
-  return setScheduleFailures(
-    {
-      ...state,
-      backup: isRetried ? { request: { ...request, retries: retries - 1 }, begun: null } : null,
-      lastBackup: {
-        ...result,
-        ...(request.interrupted && { requestedAt: request.at }),
-        ...(isAutomatic && { isAutomatic }),
-        ...(schedule !== undefined && { schedule }),
-        ...(result.problem !== null && { method }),
-      },
+  return {
+    ...state,
+    backup: isRetried ? { request: { ...request, retries: retries - 1 }, begun: null } : null,
+    lastBackup: {
+      ...result,
+      ...(request.interrupted && { requestedAt: request.at }),
+      ...(isAutomatic && { isAutomatic }),
+      ...(schedule !== undefined && { schedule }),
+      ...(result.problem !== null && { method }),
     },
-    updateScheduleFailures(state.scheduleFailures ?? [], request, result),
-  );
+    scheduleFailures: updateScheduleFailures(state.scheduleFailures, request, result),
+  };
 }
-
-export const setScheduleFailures = (
-  state: ClusterState,
-  scheduleFailures: readonly ScheduleFailure[],
-): ClusterState =>
-  scheduleFailures.length === 0 && state.scheduleFailures === undefined
-    ? state
-    : { ...state, scheduleFailures };
 
 export const recordDumpLoadRequest = (
   state: ClusterState,
@@ -134,12 +123,12 @@ export function recordScratchRestoreResult(
   const last = isDrill ? { lastDrill: result } : { lastPreview: result };
   const offSiteFinding = updateDrillFinding(state.offSiteFinding, result);
   const next = withUpgradeRehearsal(state, result);
-  return { ...next, scratchRestore: null, ...last, ...(offSiteFinding && { offSiteFinding }) };
+  return { ...next, scratchRestore: null, ...last, offSiteFinding };
 }
 
 function withUpgradeRehearsal(state: ClusterState, result: ScratchRestoreResult): ClusterState {
   const { majorUpgrade: task, scratchRestore: drill } = state;
-  if (task === undefined || drill?.request.upgrade === undefined) return state;
+  if (task === null || drill?.request.upgrade === undefined) return state;
   const problem = result.problem?.message ?? 'the server does not support major upgrades';
   return { ...state, majorUpgrade: { ...task, rehearsal: result.upgrade ?? { problem } } };
 }

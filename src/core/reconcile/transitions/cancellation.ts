@@ -25,7 +25,7 @@ const REMOVERS: Partial<Record<OperationKind, Remover>> = {
   restart: (state) => ({ ...state, restart: null }),
   // A server whose data was discarded must be recloned in any case.
   reclone: (state, { id, servers: [server = ''] = [] }) =>
-    id === undefined || state.reclones?.[server]?.isRequired === true
+    id === undefined || state.reclones[server]?.isRequired === true
       ? state
       : clearRecloneRequest(state, server),
   backup: (state) => ({ ...state, backup: null }),
@@ -43,7 +43,7 @@ export function cancelOperation(
   const { kind, id } = operation;
   const next = REMOVERS[kind]?.(state, operation) ?? state;
   if (next === state || id === undefined) return next;
-  const cancelled = [...(state.cancelled ?? []), { kind, id, because }];
+  const cancelled = [...state.cancelled, { kind, id, because }];
   return { ...next, cancelled: cancelled.slice(-MAX_CANCELLED_REQUESTS) };
 }
 
@@ -75,7 +75,7 @@ export const cancelSuperseded = (
 
 /** Returns why the request was cancelled, or null if it was not. */
 export const findCancellation = (
-  { cancelled = [] }: ClusterState,
+  { cancelled }: ClusterState,
   kind: OperationKind,
   id: string,
 ): string | null =>

@@ -36,4 +36,4 @@ export function recordKeyRotation(
   });
 }
 
-export const completeKeyRotation = ({ key: _, ...state }: ClusterState): ClusterState => state;
+export const completeKeyRotation = (state: ClusterState): ClusterState => ({ ...state, key: null });

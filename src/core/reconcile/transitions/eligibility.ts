@@ -18,6 +18,5 @@ export function recordSynchronizedSlots(
   state: ClusterState,
   slots: readonly string[] | null,
 ): ClusterState {
-  const { subscribersAwait: _, ...rest } = state;
-  return slots === null ? rest : { ...rest, subscribersAwait: { term: state.term, slots } };
+  return { ...state, subscribersAwait: slots && { term: state.term, slots } };
 }

@@ -2,12 +2,12 @@
 import { type FileLoad } from '../../model/types/backup';
 import { type ClusterState } from '../../model/state';
 
-export const findFileLoad = ({ fileLoads = [] }: ClusterState, id: string): FileLoad | null =>
+export const findFileLoad = ({ fileLoads }: ClusterState, id: string): FileLoad | null =>
   fileLoads.find((each) => each.id === id) ?? null;
 
 /** Adds a load, or replaces the entry with its ID. */
 export function recordFileLoad(state: ClusterState, load: FileLoad): ClusterState {
-  const { fileLoads = [] } = state;
+  const { fileLoads } = state;
   return {
     ...state,
     fileLoads:
@@ -19,8 +19,6 @@ export function recordFileLoad(state: ClusterState, load: FileLoad): ClusterStat
 
 /** Returns `state` unchanged if it has no such load. */
 export function removeFileLoad(state: ClusterState, id: string): ClusterState {
-  const { fileLoads = [], ...rest } = state;
-  const others = fileLoads.filter((each) => each.id !== id);
-  if (others.length === fileLoads.length) return state;
-  return others.length === 0 ? rest : { ...rest, fileLoads: others };
+  const fileLoads = state.fileLoads.filter((each) => each.id !== id);
+  return fileLoads.length === state.fileLoads.length ? state : { ...state, fileLoads };
 }

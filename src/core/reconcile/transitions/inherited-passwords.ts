@@ -6,14 +6,14 @@ import { withdrawRecomputation } from '../../migration/major-upgrade/recomputati
 import { type LoginRotation, type LoginRotations } from '../../postgres/types';
 import { type ClusterView } from '../../model/situation';
 import { type Spec } from '../../model/spec/spec';
-import { type ClusterState, type ClusterIdentity } from '../../model/state';
+import { type ClusterState } from '../../model/state';
 import { selectUpgradeMemory } from '../../availability/recovery-files/identity';
 import { type InstanceSettings } from '../../model/protocol';
 import { acceptMajorUpgrade } from './major-upgrade';
 import { isRestoringFromOwnBackup } from '../../backups/restore/bootstrap';
 
 const restoresOwnData = (spec: Spec, { predecessor }: ClusterState): boolean =>
-  isRestoringFromOwnBackup(spec) || predecessor?.recovery !== undefined;
+  isRestoringFromOwnBackup(spec) || predecessor?.recovery != null;
 
 /**
  * Updates the state to keep the existing passwords if the cluster adopted existing volumes,
@@ -21,16 +21,15 @@ const restoresOwnData = (spec: Spec, { predecessor }: ClusterState): boolean =>
  * chosen.
  */
 export function withInheritedPasswords(first: ClusterState, spec: Spec): ClusterState {
-  const { predecessor, ...state } = first;
-  const isExisting = state.lastChange?.kind === 'adopted' || state.import !== undefined;
+  const { predecessor } = first;
+  const state = { ...first, predecessor: null };
+  const isExisting = state.lastChange?.kind === 'adopted' || state.import !== null;
   if (!isExisting && !restoresOwnData(spec, first)) return state;
-  const known: Partial<ClusterIdentity> =
-    predecessor?.systemIdentifier === state.systemIdentifier ? predecessor : {};
+  const known = predecessor?.systemIdentifier === state.systemIdentifier ? predecessor : null;
   const next: ClusterState = {
     ...state,
     inheritedPasswords: 'pending',
-    ...(known.logins === undefined ? {} : { logins: known.logins }),
-    ...selectUpgradeMemory(known),
+    ...(known && { logins: known.logins ?? state.logins, ...selectUpgradeMemory(known) }),
   };
   // Only the cluster's own volumes have the data for an undo.
   if (isExisting) return next;
@@ -69,13 +68,13 @@ export function isPasswordUnverified(view: ClusterView, role: string): boolean {
     return state.initializingServer === null || isImport || restoresOwnData(spec, state);
   }
   if (state.inheritedPasswords === 'pending') return true;
-  const isInherited = state.inheritedPasswords !== undefined;
+  const isInherited = state.inheritedPasswords !== null;
   if (primary?.asPrimary == null) return isInherited;
   return (isInherited || isRotated(state, role)) && !hasPrimaryChecked(view, role);
 }
 
-const isRotated = ({ logins = {} }: ClusterState, role: string): boolean =>
-  Object.hasOwn(logins, role);
+const isRotated = ({ logins }: ClusterState, role: string): boolean =>
+  Object.hasOwn(logins ?? {}, role);
 
 function hasPrimaryChecked({ spec, state, primary }: ClusterView, role: string): boolean {
   const { declared, isPasswordChanged } = primary?.report ?? {};
@@ -87,10 +86,10 @@ export const buildPasswordSettings = ({
   logins,
   inheritedPasswords,
 }: ClusterState): Pick<InstanceSettings, 'logins' | 'inheritedPasswords'> => ({
-  ...(logins === undefined ? {} : { logins }),
-  ...(inheritedPasswords === undefined ? {} : { inheritedPasswords }),
+  ...(logins === null ? {} : { logins }),
+  ...(inheritedPasswords === null ? {} : { inheritedPasswords }),
 });
 
 /** The command that opens restored data. pgswarm may not know a password that came with the data. */
 export const buildInspectCommand = ({ cluster, inheritedPasswords }: ClusterState): string =>
-  `pgswarm psql ${cluster}${inheritedPasswords === undefined ? '' : ' --superuser'}`;
+  `pgswarm psql ${cluster}${inheritedPasswords === null ? '' : ' --superuser'}`;

@@ -42,7 +42,7 @@ export function recordDataLossAssessment(
   state: ClusterState,
   { proof, at, subscriptions, mayHaveMoreWal = false }: Assessment,
 ): ClusterState {
-  const { change, synchronousTerms = [] } = state;
+  const { change, synchronousTerms } = state;
   if (change?.kind !== 'failover') return state;
   const term = state.term - 1;
   if (change.assessedTerm === term) return addAffectedSubscriptions(state, term, subscriptions);
@@ -92,10 +92,7 @@ export function clearSuspectedDataLoss(state: ClusterState, loss: DataLoss): Clu
 /** Records that no client's commit was acknowledged before the current term, as during an import. */
 export function dismissEarlierLosses(state: ClusterState): ClusterState {
   if (state.losses.length === 0) return state;
-  const terms = new Set([
-    ...(state.synchronousTerms ?? []),
-    ...state.losses.map(({ term }) => term),
-  ]);
+  const terms = new Set([...state.synchronousTerms, ...state.losses.map(({ term }) => term)]);
   return setDataLossRecords(
     { ...state, synchronousTerms: [...terms].slice(-MAX_DATA_LOSS_RECORDS) },
     [],
@@ -143,7 +140,7 @@ export function recordMeasuredDataLoss(
  * failover that ended the term, because a later failover or restore can still discard the term's commits.
  */
 export function classifyDivergence(
-  { synchronousTerms = [], restoredTerms = [], losses }: ClusterState,
+  { synchronousTerms, restoredTerms, losses }: ClusterState,
   { term, isManual }: WalDivergence,
 ): Pick<DataLoss, 'isDiscarded' | 'isUnacknowledged'> {
   if (isManual === true) return {};

@@ -85,7 +85,7 @@ export function recordRecloneRequest(
   server: string,
   reclone: RecloneRequest,
 ): ClusterState {
-  const isRequired = state.reclones?.[server]?.isRequired;
+  const isRequired = state.reclones[server]?.isRequired;
   const request = isRequired === true ? { ...reclone, isRequired } : reclone;
   return { ...state, reclones: { ...state.reclones, [server]: request } };
 }
@@ -95,7 +95,7 @@ export function recordRecloneRequest(
  * such request.
  */
 export function clearRecloneRequest(state: ClusterState, server: string): ClusterState {
-  if (state.reclones?.[server] === undefined) return state;
+  if (state.reclones[server] === undefined) return state;
   const { [server]: _, ...reclones } = state.reclones;
   return { ...state, reclones };
 }
@@ -124,7 +124,6 @@ export function clearArchivePause(state: ClusterState, servers: readonly string[
 export const setClusterImage = (state: ClusterState, image: string): ClusterState => ({
   ...state,
   image,
-  imageEpoch: state.leaderEpoch,
 });
 
 export const acceptCollationChange = (state: ClusterState, image: string): ClusterState => ({

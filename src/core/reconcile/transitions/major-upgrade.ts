@@ -28,7 +28,7 @@ function omit<T extends object, Key extends keyof T>(value: T, ...keys: Key[]): 
 }
 
 function requireTask({ majorUpgrade }: ClusterState): MajorUpgradeTask {
-  if (majorUpgrade === undefined) throw new Error('no major upgrade has been declared');
+  if (majorUpgrade === null) throw new Error('no major upgrade has been declared');
   return majorUpgrade;
 }
 
@@ -54,7 +54,8 @@ export function repeatUpgradeRehearsal(state: ClusterState, generation: number):
 }
 
 export const withdrawMajorUpgrade = (state: ClusterState): ClusterState => ({
-  ...omit(state, 'majorUpgrade'),
+  ...state,
+  majorUpgrade: null,
   scratchRestore: state.scratchRestore?.request.upgrade === undefined ? state.scratchRestore : null,
 });
 
@@ -122,14 +123,12 @@ const switchSystem = (
     },
   at: string,
 ): ClusterState => ({
-  ...omit(
-    cancelOperations(state, BOUND_TO_SYSTEM, 'the major version was changed'),
-    'primaryPosition',
-    'subscribersAwait',
-    'restoredTimeline',
-    'offSiteFinding',
-    'loadedColumns',
-  ),
+  ...cancelOperations(state, BOUND_TO_SYSTEM, 'the major version was changed'),
+  primaryPosition: null,
+  subscribersAwait: null,
+  restoredTimeline: null,
+  offSiteFinding: null,
+  loadedColumns: null,
   ...next,
   systemChanges: addSystemChange(state, next.systemIdentifier, at),
   term: state.term + 1,
@@ -153,7 +152,7 @@ export function commitMajorUpgrade(
 
 const retire = (state: ClusterState, system: RetiredSystem): ClusterState => ({
   ...state,
-  retiredSystems: [...(state.retiredSystems ?? []), system].slice(-MAX_RETIRED_SYSTEMS),
+  retiredSystems: [...state.retiredSystems, system].slice(-MAX_RETIRED_SYSTEMS),
 });
 
 /** Continues with the system that a user chose after a rollback, and retires all others. */
@@ -163,7 +162,7 @@ export function adoptSystem(
   others: readonly string[],
   at: string,
 ): ClusterState {
-  const { systemIdentifier: recorded, majorUpgrade, retiredSystems = [] } = state;
+  const { systemIdentifier: recorded, majorUpgrade, retiredSystems } = state;
   const isOther = (id: string): boolean => id !== kept.systemIdentifier;
   const known = retiredSystems.filter(({ systemIdentifier }) => isOther(systemIdentifier));
   const added = [...new Set([recorded, majorUpgrade?.original?.systemIdentifier, ...others])]
@@ -172,7 +171,10 @@ export function adoptSystem(
     // Dumps extend an archive's retention, so assume that there are some.
     .map((systemIdentifier) => ({ systemIdentifier, at, hasDumps: true }));
   return {
-    ...omit(state, 'majorUpgrade', 'restoredTimeline', 'offSiteFinding'),
+    ...state,
+    majorUpgrade: null,
+    restoredTimeline: null,
+    offSiteFinding: null,
     ...kept,
     systemChanges: addSystemChange(state, kept.systemIdentifier, at),
     retiredSystems: [...known, ...added].slice(-MAX_RETIRED_SYSTEMS),
@@ -195,7 +197,7 @@ export function adoptSystemChanges(
     .filter(({ atMs }) => atMs > lastKnownMs)
     .filter(({ from, to }) => !known.some((each) => each.from === from && each.to === to))
     .toSorted((a, b) => a.atMs - b.atMs);
-  if (missed.at(-1)?.to !== state.systemIdentifier || state.majorUpgrade !== undefined) return null;
+  if (missed.at(-1)?.to !== state.systemIdentifier || state.majorUpgrade !== null) return null;
   const systemChanges = [...known, ...missed].slice(-MAX_SYSTEM_CHANGES);
   return [...new Set(missed.map(({ from }) => from))]
     .filter((id) => isLatest && id !== state.systemIdentifier && !isRetiredSystem(state, id))
@@ -207,7 +209,7 @@ export function acceptMajorUpgrade(state: ClusterState, at: string): ClusterStat
   const { original } = requireTask(state);
   if (original === undefined) throw new Error('the major upgrade has not been performed');
   const { systemIdentifier, hasDumps } = original;
-  return retire(omit(state, 'majorUpgrade'), { systemIdentifier, at, hasDumps });
+  return retire({ ...state, majorUpgrade: null }, { systemIdentifier, at, hasDumps });
 }
 
 /** Stops all servers. An undecided role change is dropped, because its data will be discarded. */

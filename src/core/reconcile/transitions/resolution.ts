@@ -81,7 +81,7 @@ function withCompletedMove(view: ClusterView): ClusterState {
   const { state, servers } = view;
   const { storageMove, volumes } = state;
   const server = servers.find(({ name }) => name === storageMove?.server);
-  if (storageMove === undefined || server === undefined || !hasClusterData(server, view)) {
+  if (storageMove === null || server === undefined || !hasClusterData(server, view)) {
     return state;
   }
   const isOldVolume = getServerVolumeTag(server)?.volumeId === volumes[server.name]?.volumeId;
@@ -125,7 +125,7 @@ export function listServersToReclone(view: ClusterView, kept: ServerView): reado
  */
 export function resolveRollback(view: ClusterView, kept: ServerView, by: string): ClusterState {
   const { state, spec, servers } = view;
-  if (state.rollback === undefined) throw new Error('there is no rollback to resolve');
+  if (state.rollback === null) throw new Error('there is no rollback to resolve');
   const [primary, term, at] = [kept.name, nextTerm(view), view.situation.now];
   const timelines = servers.map((each) => getDataPosition(each)?.timeline ?? 0);
   const request = { id: `resolve ${at}`, by, isRequired: true as const };

@@ -116,7 +116,7 @@ export function promoteRestoredServer(
     }),
     changes: state.changes + 1,
     losses: [...state.losses, discarded].slice(-MAX_DATA_LOSS_RECORDS),
-    restoredTerms: [...(state.restoredTerms ?? []), state.term].slice(-MAX_DATA_LOSS_RECORDS),
+    restoredTerms: [...state.restoredTerms, state.term].slice(-MAX_DATA_LOSS_RECORDS),
     timeline: null,
     restore: { ...restore, decision: 'accepted' },
   };

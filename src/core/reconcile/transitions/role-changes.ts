@@ -253,8 +253,7 @@ export function recordWritesResumed(state: ClusterState, writeGapMs: number | nu
 }
 
 export function recordTimeline(state: ClusterState, timeline: number): ClusterState {
-  const { promotion: _, ...rest } = state;
-  return { ...(coversOnlyThisTerm(state.sync) ? state : rest), timeline };
+  return { ...state, promotion: coversOnlyThisTerm(state.sync) ? state.promotion : null, timeline };
 }
 
 /**

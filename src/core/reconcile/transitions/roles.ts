@@ -31,16 +31,9 @@ export function appendClusterEvent(
   return { ...state, events };
 }
 
-/**
- * Records the epoch of a new operator leader, after which all writes by the previous leader fail.
- * Some older operators ignore `image` and roll out their own image to all servers. If such an
- * operator has been the leader since `image` was recorded, the field is dropped so that the servers
- * keep their current image.
- */
+/** Records the epoch of a new operator leader, after which all writes by the previous leader fail. */
 export function recordLeaderTakeover(state: ClusterState, leaderEpoch: number): ClusterState {
-  const { image, imageEpoch, ...rest } = state;
-  const isKept = image !== undefined && imageEpoch === state.leaderEpoch;
-  return { ...rest, leaderEpoch, ...(isKept ? { image, imageEpoch: leaderEpoch } : {}) };
+  return { ...state, leaderEpoch };
 }
 
 export function beginInitialization(state: ClusterState, server: string): ClusterState {

@@ -61,11 +61,8 @@ export function cancelRollbackResolution(state: ClusterState): ClusterState {
   return { ...state, rollback };
 }
 
-export function finishRollbackResolution(
-  { rollback: _, ...state }: ClusterState,
-  timeline: number,
-): ClusterState {
-  return { ...state, timeline };
+export function finishRollbackResolution(state: ClusterState, timeline: number): ClusterState {
+  return { ...state, rollback: null, timeline };
 }
 
 /**

@@ -7,13 +7,13 @@ import { clearRecloneRequest } from './maintenance';
 import { unregisterVolume } from './roles';
 
 export function recordStorage(
-  { storage: before = [], ...state }: ClusterState,
+  state: ClusterState,
   name: string,
   storage: ServerStorage = {},
 ): ClusterState {
-  const others = before.filter((each) => each.name !== name);
+  const others = state.storage.filter((each) => each.name !== name);
   const after = Object.keys(storage).length === 0 ? others : [...others, { name, storage }];
-  return after.length === 0 ? state : { ...state, storage: after };
+  return { ...state, storage: after };
 }
 
 /**
@@ -25,15 +25,14 @@ export function beginStorageMove(state: ClusterState, move: StorageMove): Cluste
   const { server, to } = move;
   // If the user discarded this server's data after a rollback, keep the reclone request. The data
   // must be replaced even if the move is cancelled.
-  const isRequired = state.reclones?.[server]?.isRequired === true;
+  const isRequired = state.reclones[server]?.isRequired === true;
   return changedVolumeKinds(recordedStorage(state, server), to).includes('data')
     ? { ...(isRequired ? state : clearRecloneRequest(state, server)), storageMove: move }
     : recordStorage(clearStorageMove(state, server), server, to);
 }
 
 export function clearStorageMove(state: ClusterState, server: string): ClusterState {
-  const { storageMove, ...rest } = state;
-  return storageMove?.server === server ? rest : state;
+  return state.storageMove?.server === server ? { ...state, storageMove: null } : state;
 }
 
 /**

@@ -92,7 +92,7 @@ function checkFailover(view: ClusterView): readonly ClusterWarning[] {
 function checkDatabase({ primary, spec, state }: ClusterView): readonly ClusterWarning[] {
   if (primary?.report?.closedDatabases?.includes(spec.postgres.database) !== true) return [];
   const advice =
-    (state.fileLoads ?? []).length > 0
+    state.fileLoads.length > 0
       ? 'A load is adding rows to it. If its command has ended, the database opens within three minutes.'
       : 'If a cutover closed it, use the new cluster. Otherwise, run ALTER DATABASE … ALLOW_CONNECTIONS true.';
   const message = `Database ${spec.postgres.database} does not allow connections. ${advice}`;

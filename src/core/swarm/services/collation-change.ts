@@ -7,11 +7,11 @@ import { formatNameList } from '../../postgres/contents';
 import { type ClusterView, type ServerView } from '../../model/situation';
 import { isSameImage, readServiceImage } from './image';
 
-export const getWantedImage = ({ spec, state }: ClusterView): string | undefined =>
+export const getWantedImage = ({ spec, state }: ClusterView): string | null =>
   spec.image ?? state.image;
 
 const isAccepted = (view: ClusterView): boolean =>
-  view.state.collationChangeImage !== undefined &&
+  view.state.collationChangeImage !== null &&
   view.state.collationChangeImage === getWantedImage(view);
 
 export const isCollationLibrary = (name: string): boolean => /^(?:glibc |libicu)/.test(name);
@@ -30,7 +30,7 @@ export const describeCollationChoice = ({ spec }: ClusterView): string =>
 
 export function hasWantedImage({ service }: ServerView, view: ClusterView): boolean {
   const [image, wanted] = [readServiceImage(service ?? undefined), getWantedImage(view)];
-  return image === null || wanted === undefined || isSameImage(image, wanted);
+  return image === null || wanted === null || isSameImage(image, wanted);
 }
 
 /** A plan has no image checks, and assumes that the image is suitable. */

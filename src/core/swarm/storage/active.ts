@@ -19,7 +19,7 @@ export const getStorageMoveTarget = (
   storageMove?.server === server && server !== primary ? storageMove.to : null;
 
 export const recordedStorage = (
-  { storage = [] }: ClusterState,
+  { storage }: ClusterState,
   server: string,
 ): ServerStorage | undefined => storage.find(({ name }) => name === server)?.storage;
 
@@ -29,7 +29,7 @@ export const recordedStorage = (
  */
 export function withActiveStorage(spec: Spec, state: ClusterState): Spec {
   const isDeclared = spec.servers.some(({ storage }) => storage !== undefined);
-  if (!isDeclared && (state.storage ?? state.storageMove) === undefined) return spec;
+  if (!isDeclared && state.storage.length === 0 && state.storageMove === null) return spec;
   const servers = spec.servers.map(({ storage: _, ...server }) => {
     const storage = getStorageMoveTarget(state, server.name) ?? recordedStorage(state, server.name);
     return storage === undefined ? server : { ...server, storage };

@@ -24,8 +24,8 @@ export const sharedDataOwner = ({ volumes }: ClusterState): string | null =>
  * initializes its volume at most once per term.
  */
 export function volumeIdForTerm(state: ClusterState, server: string): string {
-  const { uid, incarnation = uid, term } = state;
-  return `${incarnation.slice(0, 8)}-${server}-${String(term)}${volumeIdSuffix(state, server)}`;
+  const { uid, incarnation, term } = state;
+  return `${(incarnation ?? uid).slice(0, 8)}-${server}-${String(term)}${volumeIdSuffix(state, server)}`;
 }
 
 /**

@@ -1,6 +1,6 @@
 /** The first release stored some facts as message text that are now stored as codes. */
 import { expect } from 'chai';
-import { decodeStateRecord } from '../../../../src/adapters/stored/state-record';
+import { decodeStateRecord, encodeStateRecord } from '../../../../src/adapters/stored/state-record';
 import { type ClusterState, type RoleChange } from '../../../../src/core/model/state';
 import { running } from '../../../support/world';
 
@@ -47,6 +47,6 @@ describe('upgrading a record with legacy messages', () => {
 
   it('leaves a record without role changes or backups unchanged', () => {
     const plain: ClusterState = { ...state, change: null, lastBackup: null };
-    expect(decodeStateRecord(plain)).to.deep.equal(plain);
+    expect(decodeStateRecord(encodeStateRecord(plain))).to.deep.equal(plain);
   });
 });

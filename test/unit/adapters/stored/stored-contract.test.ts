@@ -12,6 +12,7 @@ const all: LeaseContract = { ttlMs: 5000, peers: ['pg2', 'pg3'] };
 const butOne: LeaseContract = { ...all, maySkip: 1 };
 const withContract = (contract: LeaseContract | null): ClusterState => ({
   ...running().state!,
+  image: null,
   contract,
 });
 /** Serializes the state as the store would. */

@@ -94,7 +94,7 @@ describe('commits with only one copy', () => {
 describe('a cluster from before the default was synchronous', () => {
   function old(spec: Spec): ClusterSnapshot {
     const situation = running(spec);
-    const { usesDefaultDurability: _, ...state } = situation.state!;
+    const state = { ...situation.state!, usesDefaultDurability: false };
     return acts({ ...situation, state });
   }
 

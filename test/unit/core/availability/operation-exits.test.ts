@@ -60,9 +60,7 @@ function withAttempt(situation: ClusterSnapshot): ClusterSnapshot {
     method: 'link',
     startedAt: situation.now,
   } as const;
-  return task === undefined
-    ? situation
-    : withState(situation, { majorUpgrade: { ...task, attempt } });
+  return task === null ? situation : withState(situation, { majorUpgrade: { ...task, attempt } });
 }
 
 for (const mode of ['automatic', 'manual'] as const) {

@@ -95,7 +95,7 @@ describe('the table of conflicts', () => {
     const request = { kind: row as RequestKind, server: 'pg3' };
     it(`decides \`${command.text}\` in every phase of every operation`, async () => {
       for (const { name, operations, ...each } of everyPhase) {
-        const needsImport = row === 'cutover' && each.situation.state!.import === undefined;
+        const needsImport = row === 'cutover' && each.situation.state!.import === null;
         const situation = needsImport
           ? withState(each.situation, { import: FOLLOWING })
           : each.situation;
@@ -188,11 +188,11 @@ describe('the table of conflicts', () => {
     for (const situation of kinds.flatMap((kind) => RUNNING[kind])) {
       const {
         restart,
-        reclones = {},
+        reclones,
         backup,
         scratchRestore: rehearsal,
         load,
-        fileLoads = [],
+        fileLoads,
       } = situation.state!;
       const busy = withState(failed, {
         restart,
@@ -334,16 +334,16 @@ describe('the load of a file', () => {
     clock.tick(FILE_LOAD_RENEWAL_MS);
     await registration.end('ended');
     expect(() => registration.throwIfCancelled()).to.throw('because ada cancelled it');
-    expect((await read()).fileLoads).to.equal(undefined);
+    expect((await read()).fileLoads).to.deep.equal([]);
   });
 
   it('waits for a switchover', async () => {
     const { read, registration } = await register(RUNNING.switchover[0]!);
     const { message } = await failureOf(registration.begin(3));
     expect(message).to.include('a switchover from pg1 to pg3 is in progress');
-    expect((await read()).fileLoads?.[0]?.hasBegun).to.equal(false);
+    expect((await read()).fileLoads[0]?.hasBegun).to.equal(false);
     await registration.end('failed');
-    expect((await read()).fileLoads).to.equal(undefined);
+    expect((await read()).fileLoads).to.deep.equal([]);
   });
 });
 

@@ -184,7 +184,7 @@ describe('a rolled-back record', () => {
       withReport(old, 'pg2', { ledger }),
     ).state!;
     expect(sync).to.deep.equal({ wanted: set, guaranteed: null, barrier: null });
-    expect([change, contract, rollback]).to.deep.equal([null, null, undefined]);
+    expect([change, contract, rollback]).to.deep.equal([null, null, null]);
   });
 });
 
@@ -192,8 +192,9 @@ describe('adoption of volumes with a ledger', () => {
   function adopt(first: VolumeLedger, second: VolumeLedger): ClusterState {
     const before = running();
     const blank = {
-      ...before.state!,
       ...createInitialClusterState('orders', before.state!.uid, 1),
+      image: before.state!.image,
+      usesDefaultDurability: true,
     };
     return afterRecord(stopped(stopped({ ...before, state: blank }, 'pg1', first), 'pg2', second))
       .state!;
@@ -202,14 +203,15 @@ describe('adoption of volumes with a ledger', () => {
 
   it('continues after the highest term, even if its promotion never happened', () => {
     const { term, rollback } = adopt(ledger('ab'), ledger('abc'));
-    expect([term, rollback]).to.deep.equal([4, undefined]);
+    expect([term, rollback]).to.deep.equal([4, null]);
   });
 
   it("waits for the end of a crashed standby's WAL, which its control data understates", () => {
     const before = running();
     const state = {
-      ...before.state!,
       ...createInitialClusterState('orders', before.state!.uid, 1),
+      image: before.state!.image,
+      usesDefaultDurability: true,
     };
     const postgres = { ...stoppedReport('in archive recovery', '0/2000000'), standbySignal: true };
     const found = withReport(stopped({ ...before, state }, 'pg1', ledger('a')), 'pg2', {
@@ -286,7 +288,7 @@ describe('pgswarm resolve', () => {
         (name) => findAssignment(buildClusterView(held(), state), name)?.task.kind,
       );
     const { state } = await resolve(held(), ...KEEP);
-    expect([state.term, Object.keys(state.reclones!)]).to.deep.equal([3, ['pg1']]);
+    expect([state.term, Object.keys(state.reclones)]).to.deep.equal([3, ['pg1']]);
     expect(tasks(state)).to.deep.equal(['stop', 'primary']);
     expect(tasks((await resolve({ ...held(), state }, '--cancel')).state)).to.deep.equal([
       'stop',
@@ -308,7 +310,7 @@ describe('a rollback combined with a move to new storage', () => {
   it('keeps the chosen server on the disk that was examined', () => {
     const state = keepPg2(withState(moving('pg2'), { volumes: { pg2: { volumeId: 'old' } } }));
     expect(buildClusterView(held(), state).primary?.spec.storage).to.deep.equal(to);
-    expect(state.storageMove).to.equal(undefined);
+    expect(state.storageMove).to.equal(null);
   });
 
   it('does not treat a server as empty while its old disk is unmounted', () => {
@@ -328,10 +330,7 @@ describe('a rollback combined with a move to new storage', () => {
     const place = await world({ ...held(), state });
     await runCli(['reclone', 'orders', 'pg1', '--cancel'], portsOf(place, recordingOutput()));
     const { value } = (await place.store.read<ClusterState>(stateRecordName('orders')))!;
-    expect([value.storageMove, value.reclones?.['pg1']?.isRequired]).to.deep.equal([
-      undefined,
-      true,
-    ]);
+    expect([value.storageMove, value.reclones['pg1']?.isRequired]).to.deep.equal([null, true]);
   });
 
   it('detects a record that missed the move', () => {

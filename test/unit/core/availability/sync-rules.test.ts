@@ -431,7 +431,7 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'a cluster from before 0.6.0 names the setting',
-    situation: { ...on, state: { ...stateOf(on), usesDefaultDurability: undefined as never } },
+    situation: { ...on, state: { ...stateOf(on), usesDefaultDurability: false } },
     rule: 'sync-default-adopt',
     sync: stateOf(on).sync,
   },

@@ -85,7 +85,7 @@ describe('the delay of a stricter retention policy', () => {
   });
 
   it('does not interrupt the policy of a cluster from 0.5.0, even if it is paused', () => {
-    const { retention: _, ...state } = running({ backup: declare(keep(3)).backup! }).state!;
+    const state = { ...running({ backup: declare(keep(3)).backup! }).state!, retention: null };
     const paused = { since: original.now, by: 'ada' };
     const upgraded = withState(
       { ...running({ backup: declare(keep(3)).backup! }), state },

@@ -27,7 +27,7 @@ import { isRecoverySourceMissing } from '../../../../src/core/availability/recov
 import { type ClusterSnapshot } from '../../../../src/core/model/situation';
 import { buildClusterView } from '../../../../src/core/reconcile/build-view';
 import { buildClusterStatus } from '../../../../src/core/reporting/status';
-import { type RoleChange } from '../../../../src/core/model/state';
+import { IDENTITY_DEFAULTS, type RoleChange } from '../../../../src/core/model/state';
 import { diffServiceSpec } from '../../../../src/core/swarm/services/diff';
 import { findServiceDrifts } from '../../../../src/core/swarm/services/drift';
 import { mergeUserSettings } from '../../../../src/core/swarm/services/user-settings';
@@ -126,8 +126,8 @@ describe("an import's rules", () => {
   it('report the search values of an earlier version once the import is complete', () => {
     const outdatedColumns = { count: 1, names: ['shop: film.fulltext'] };
     const isReported = (state: 'following' | 'complete'): boolean =>
-      afterRecord(answer(copied, { state, lagBytes: 0, outdatedColumns })).state?.loadedColumns !==
-      undefined;
+      afterRecord(answer(copied, { state, lagBytes: 0, outdatedColumns })).state?.loadedColumns !=
+      null;
     expect([isReported('following'), isReported('complete')]).to.deep.equal([false, true]);
   });
 
@@ -140,7 +140,7 @@ describe("an import's rules", () => {
     expect(done.state?.import).to.deep.include({ phase: 'done', notes: ['a note'] });
     expect([describeAccess(done), readiness(done)]).to.deep.equal(['open open', 'ready']);
     expect(assignmentOf(done)).not.to.have.property('import');
-    expect(done.state?.inheritedPasswords).not.to.equal(undefined);
+    expect(done.state?.inheritedPasswords).not.to.equal(null);
   });
 
   it('keep a plain import closed after writes to its source, until the loss is accepted', () => {
@@ -445,6 +445,7 @@ describe("an import's rules", () => {
 
   it('do not repeat an import when the cluster is recovered', () => {
     const predecessor = {
+      ...IDENTITY_DEFAULTS,
       uid: 'u',
       systemIdentifier: '1',
       recovery: { formerBootstrap: bootstrap },

@@ -32,7 +32,7 @@ import {
   type Report,
 } from '../../../../src/core/model/protocol';
 import { decide, RULES } from '../../../../src/core/reconcile/decide';
-import { type DataLoss } from '../../../../src/core/model/state';
+import { IDENTITY_DEFAULTS, type DataLoss } from '../../../../src/core/model/state';
 import { volumeIdForTerm } from '../../../../src/core/swarm/storage/shared-storage';
 import { unregisterVolume } from '../../../../src/core/reconcile/transitions/roles';
 import {
@@ -156,7 +156,7 @@ const later = (situation: ClusterSnapshot, ms: number): ClusterSnapshot => ({
 });
 
 function withoutImage(situation: ClusterSnapshot): ClusterSnapshot {
-  const { image: _, ...state } = situation.state!;
+  const state = { ...situation.state!, image: null };
   return { ...situation, state };
 }
 const withWindow = (situation: ClusterSnapshot, schedule: string): ClusterSnapshot =>
@@ -680,7 +680,12 @@ const CASES: readonly Case[] = [
   {
     name: 'empty volumes of a cluster from a recovery file',
     situation: withState(heard, {
-      predecessor: { uid: 'lost', systemIdentifier: '7', recovery: { formerBootstrap: null } },
+      predecessor: {
+        ...IDENTITY_DEFAULTS,
+        uid: 'lost',
+        systemIdentifier: '7',
+        recovery: { formerBootstrap: null },
+      },
     }),
     rule: 'recovery-data-missing',
   },

@@ -103,7 +103,7 @@ describe('a root key rotation', () => {
       'pgswarm.orders.owner.o2',
       'pgswarm.orders.replication.r2',
     ]);
-    expect(end.state?.key).to.equal(undefined);
+    expect(end.state?.key).to.equal(null);
   });
 
   it('keeps the active key if another rotation starts before the servers are updated', () => {

@@ -486,7 +486,7 @@ describe('an upgrade that has not been accepted', () => {
       postgresVersion: 18,
       term: 3,
     });
-    expect(state.retiredSystems?.map(({ systemIdentifier }) => systemIdentifier)).to.deep.equal([
+    expect(state.retiredSystems.map(({ systemIdentifier }) => systemIdentifier)).to.deep.equal([
       OLD,
     ]);
     expect(assignmentOf({ ...stopped, state }, 'pg2').task.kind).to.equal('primary');
@@ -575,7 +575,7 @@ describe('undoing an upgrade', () => {
     });
     const state = afterRecord(confirmed).state!;
     expect(state.term).to.equal(reverting.state!.term + 1);
-    expect(state.retiredSystems!.map((each) => each.systemIdentifier)).to.deep.equal([NEW]);
+    expect(state.retiredSystems.map((each) => each.systemIdentifier)).to.deep.equal([NEW]);
   });
 
   it('does not use a standby that lacked the last WAL of the old version', () => {

@@ -22,6 +22,7 @@ import { validateSubmittedDocument } from '../../../../src/operator/validate-spe
 import { portsOf, recordingOutput, running, world, type World } from '../../../support/cli-ports';
 import { document, server, withDirectAccess } from '../../../support/documents';
 import { withState } from '../../../support/world';
+import { IDENTITY_DEFAULTS } from '../../../../src/core/model/state';
 
 type File = NonNullable<Parameters<typeof document>[0]>;
 
@@ -227,7 +228,7 @@ describe('a cluster from before version 0.6.0', () => {
 
   it('has the same settings if it is created from its recovery file or a backup', async () => {
     const record = await stored(await formerWorld());
-    const old = { uid: 'u', systemIdentifier: '7' };
+    const old = { ...IDENTITY_DEFAULTS, uid: 'u', systemIdentifier: '7' };
     const saved = { name: 'orders', document: document(), primary: 'pg1', requiredSecrets: [] };
     const files = [old, { ...old, formerDefaults: listFormerDefaults(record) }].map((identity) =>
       buildRecoveryClusterFile({ ...saved, identity }, 'volumes'),

@@ -5,7 +5,6 @@ import { isInUpdateWindow, isSameImage } from '../../../../src/core/swarm/servic
 import { buildClusterStatus } from '../../../../src/core/reporting/status';
 import { type ClusterSnapshot } from '../../../../src/core/model/situation';
 import { buildClusterView } from '../../../../src/core/reconcile/build-view';
-import { recordLeaderTakeover } from '../../../../src/core/reconcile/transitions/roles';
 import {
   running,
   settle,
@@ -49,20 +48,11 @@ describe('the server image', () => {
   });
 
   it('is kept if a record from an earlier version does not include it', () => {
-    const { image: _, ...state } = pair.state!;
+    const state = { ...pair.state!, image: null };
     const { rules, situation } = rulesUntilSteady({ ...upgraded, state });
     expect(rules).to.deep.equal(['record-image', 'steady']);
     expect(situation.state?.image).to.equal('pgswarm:test');
     expect(imagesOf(situation)).to.deep.equal(['pgswarm:test', 'pgswarm:test']);
-  });
-
-  it('is dropped from the record after an earlier operator has rolled out its own image', () => {
-    const { state } = withState(pair, { image: NEWER, imageEpoch: 1, leaderEpoch: 2 });
-    expect(recordLeaderTakeover(state!, 3))
-      .to.include({ leaderEpoch: 3 })
-      .and.not.have.property('image');
-    const heeded = { ...state!, imageEpoch: 2 };
-    expect(recordLeaderTakeover(heeded, 3)).to.include({ image: NEWER, imageEpoch: 3 });
   });
 
   it('is not rolled out before a new operator leader has received reports', () => {

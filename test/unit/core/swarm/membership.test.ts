@@ -439,7 +439,7 @@ describe('a removed server', () => {
   });
 
   it('is replaced as primary even if an earlier version did not record it', () => {
-    const { members: _, ...state } = pair.state!;
+    const state = { ...pair.state!, members: null };
     const volumes = Object.fromEntries(
       Object.entries(state.volumes).map(([name, { volumeId }]) => [name, { volumeId }]),
     );

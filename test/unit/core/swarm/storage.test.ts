@@ -269,7 +269,7 @@ describe('storage locations', () => {
         'pg2',
       );
       expect(copying.text).to.include('repeat the command later');
-      expect(copying.after.state.storageMove).to.equal(undefined);
+      expect(copying.after.state.storageMove).to.equal(null);
       const copied = withReport(withReport(only, 'pg2', { archive: ARCHIVE }), 'pg1', {
         backups: [BACKUP],
         archive: { ...ARCHIVE, hasWalOf: ['pg2'] },
@@ -360,7 +360,7 @@ describe('storage locations', () => {
         'the primary is not running',
       );
       const after = settled(withState(pair, { storageMove: { server: 'pg1', to: BOTH } }));
-      expect(after.state).to.not.have.property('storageMove');
+      expect(after.state!.storageMove).to.equal(null);
       expect(serviceOf(after, 'pg1')).to.deep.equal(serviceOf(pair, 'pg1'));
     });
   });
