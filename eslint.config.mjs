@@ -38,7 +38,14 @@ export default defineConfig(
       'core/layers': 'error',
       'no-restricted-imports': [
         'error',
-        { patterns: [{ regex: '^(?!\\./|\\.\\./|(croner|xstate)$)', message: pure }] },
+        {
+          patterns: [
+            {
+              regex: '^(?!\\./|\\.\\./|(croner|fastest-levenshtein|ipaddr\\.js|xstate)$)',
+              message: pure,
+            },
+          ],
+        },
       ],
       'no-restricted-globals': [
         'error',

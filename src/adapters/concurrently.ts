@@ -1,3 +1,5 @@
+import pMap, { pMapStop } from 'p-map';
+
 /**
  * The maximum number of concurrent downloads. It is limited because each download buffers one part
  * of a file in memory.
@@ -12,14 +14,10 @@ export async function forEachConcurrently<Item>(
   items: readonly Item[],
   work: (item: Item) => Promise<unknown>,
 ): Promise<void> {
-  const queue = items.values();
+  // If the mapper rejected, `pMap` would not wait for the running calls.
   const errors: unknown[] = [];
-  const drain = async (): Promise<void> => {
-    for (const item of queue) {
-      if (errors.length > 0) return;
-      await work(item).catch((error: unknown) => errors.push(error));
-    }
-  };
-  await Promise.all(Array.from({ length: CONCURRENCY }, drain));
+  const run = (item: Item): unknown =>
+    errors.length > 0 ? pMapStop : work(item).catch((error: unknown) => errors.push(error));
+  await pMap(items, run, { concurrency: CONCURRENCY });
   if (errors.length > 0) throw errors[0];
 }

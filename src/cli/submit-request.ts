@@ -3,7 +3,7 @@
  * survives operator restarts. The operator leader is then notified.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { OperatingError } from '../core/base/errors';
+import { hasErrorKind } from '../core/base/errors';
 import { type ClusterState } from '../core/model/state';
 import { appendClusterEvent } from '../core/reconcile/transitions/roles';
 import { readSpec, readState } from './cluster';
@@ -17,6 +17,7 @@ import {
 } from '../core/availability/operations/conflicts';
 import { listRecordedOperations } from '../core/availability/operations/recorded';
 import { advanceTermHistory } from '../core/availability/outdated-state/lineage';
+import { retryOnConflict } from '../adapters/retry';
 
 export interface UserRequest {
   /** The command name to record in the event history. */
@@ -109,15 +110,11 @@ const wakeLeader = (ports: CliPorts, cluster: string): Promise<void> =>
 
 /** Retries a read-modify-write operation after compare-and-set conflicts and during an election. */
 async function retryUpdate<T>(ports: CliPorts, write: () => Promise<T>): Promise<T> {
-  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
-    try {
-      return await retryDuringElection(ports, write);
-    } catch (error) {
-      if (!(error instanceof OperatingError) || error.kind !== 'stale') throw error;
-    }
+  try {
+    return await retryOnConflict(() => retryDuringElection(ports, write), MAX_ATTEMPTS);
+  } catch (error) {
+    if (!hasErrorKind(error, 'stale')) throw error;
+    const text = 'Could not update the cluster state because of concurrent changes. Try again.';
+    throw createCommandError('Stale', text);
   }
-  throw createCommandError(
-    'Stale',
-    'Could not update the cluster state because of concurrent changes. Try again.',
-  );
 }

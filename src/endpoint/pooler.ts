@@ -8,6 +8,7 @@ import { chmod, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client } from 'pg';
+import pLimit from 'p-limit';
 import { type EndpointLogin } from '../adapters/keys';
 import { type Log } from '../adapters/log';
 import { type TlsFiles } from '../adapters/tls/certificates';
@@ -69,7 +70,7 @@ export class Pooler implements EndpointProgram {
   readonly #limits = new PoolLimits();
   readonly #config: PoolerConfig;
   /** Serializes changes to the configuration. */
-  #changes: Promise<unknown> = Promise.resolve();
+  readonly #exclusively = pLimit(1);
   readonly #options: PoolerOptions;
   readonly #machine: PoolerEnvironment;
   readonly #child: ChildProcess;
@@ -214,12 +215,6 @@ export class Pooler implements EndpointProgram {
   async listClients(): Promise<readonly EndpointClient[]> {
     const { rows } = await this.#console.query<PoolerClientRow>('SHOW CLIENTS');
     return parsePoolerClients(rows, this.#machine.lookupDatabase);
-  }
-
-  async #exclusively<T>(work: () => T | Promise<T>): Promise<T> {
-    const result = this.#changes.then(work);
-    this.#changes = Promise.allSettled([result]);
-    return await result;
   }
 
   async #load(to: readonly ServerRoutingReport[]): Promise<void> {

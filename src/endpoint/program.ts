@@ -2,11 +2,12 @@
 import { type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
-import { setTimeout as sleep } from 'node:timers/promises';
+import pRetry from 'p-retry';
 import { type EndpointClient } from '../core/swarm/endpoint/clients';
 import { type EndpointRoute } from '../core/swarm/endpoint/route';
 import { type EndpointNeighbors, type PoolerPeer } from '../core/swarm/endpoint/status';
 import { type EndpointLoad } from '../core/model/types/endpoint';
+import { retryEvery } from '../adapters/retry';
 
 export interface EndpointProgram {
   readonly name: string;
@@ -41,17 +42,12 @@ export async function retryUntilListening<T>(
   open: () => Promise<T>,
   exited: Promise<unknown>,
 ): Promise<T> {
-  const giveUpAtMs = performance.now() + START_MAX_MS;
-  const gone = new AbortController();
-  void exited.then(() => gone.abort());
-  for (;;) {
-    try {
-      return await open();
-    } catch (error) {
-      if (gone.signal.aborted || performance.now() > giveUpAtMs) throw error;
-      await sleep(START_POLL_MS);
-    }
-  }
+  let isRunning = true;
+  void exited.then(() => (isRunning = false));
+  return await pRetry(open, {
+    ...retryEvery(START_POLL_MS, START_MAX_MS),
+    shouldRetry: () => isRunning,
+  });
 }
 
 export async function waitForExit(child: ChildProcess): Promise<string> {

@@ -20,6 +20,7 @@ import { identityRecordName } from '../core/availability/recovery-files/identity
 import { listFormerDefaults } from '../core/model/spec/former-defaults';
 import { withActiveStorage } from '../core/swarm/storage/active';
 import { getDataVersion } from '../core/model/major-upgrade-task';
+import { retryOnConflict } from '../adapters/retry';
 
 export interface SpecSubmission {
   readonly spec: Spec;
@@ -51,26 +52,13 @@ export interface AcceptSpecResult {
 
 /** Number of applied file digests to remember per cluster. */
 const MAX_DIGESTS = 50;
-/** The maximum number of attempts if a write conflicts with a concurrent write. */
-const MAX_WRITE_ATTEMPTS = 5;
 
 /**
  * Stores the submitted spec as the next generation if it differs from the current spec. Throws a
  * `refused` OperatingError if the cluster is being deleted.
  */
-export async function acceptSpec(
-  store: Store,
-  submission: SpecSubmission,
-): Promise<AcceptSpecResult> {
-  for (let attempt = 1; ; attempt += 1) {
-    try {
-      return await trySubmit(store, submission);
-    } catch (error) {
-      const isStale = error instanceof OperatingError && error.kind === 'stale';
-      if (!isStale || attempt >= MAX_WRITE_ATTEMPTS) throw error;
-    }
-  }
-}
+export const acceptSpec = (store: Store, submission: SpecSubmission): Promise<AcceptSpecResult> =>
+  retryOnConflict(() => trySubmit(store, submission));
 
 async function trySubmit(store: Store, submission: SpecSubmission): Promise<AcceptSpecResult> {
   const { cluster } = submission.spec;

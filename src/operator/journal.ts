@@ -5,6 +5,7 @@
  */
 import { appendFile, mkdir, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import pLimit from 'p-limit';
 import { errorMessage, OperatingError } from '../core/base/errors';
 import { stripFormatVersion, withFormatVersion } from '../core/base/format-version';
 import { historyEntryKey, type HistoryEntry } from '../core/reconcile/history';
@@ -54,9 +55,7 @@ const FILE = /^(?<cluster>[^.]+)\.jsonl(\.1)?$/;
 export class FileEventJournal implements EventJournal {
   readonly #directory: string;
   readonly #log: Log;
-  /** The last operation in the queue. */
-  #last: Promise<unknown> = Promise.resolve();
-  #waiting = 0;
+  readonly #queue = pLimit(1);
   #cleanedUpAtMs = 0;
   readonly #keys = new Map<string, Set<string>>();
   /**
@@ -108,12 +107,10 @@ export class FileEventJournal implements EventJournal {
    * thread pool that Node.js uses for both file access and DNS lookups.
    */
   async #enqueue<T>(work: () => Promise<T>): Promise<T> {
-    if (this.#waiting >= MAX_QUEUED_OPERATIONS) throw new Error('the disk is not responding');
-    this.#waiting += 1;
-    const done = this.#last.then(work).finally(() => (this.#waiting -= 1));
-    // The caller receives the error through `done`; the queue continues.
-    this.#last = done.catch(() => undefined);
-    return done;
+    const { activeCount, pendingCount } = this.#queue;
+    if (activeCount + pendingCount >= MAX_QUEUED_OPERATIONS)
+      {throw new Error('the disk is not responding');}
+    return await this.#queue(work);
   }
 
   async #append(cluster: string, entries: readonly HistoryEntry[]): Promise<void> {

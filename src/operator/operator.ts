@@ -43,6 +43,7 @@ import {
   type TurnsTaken,
 } from '../core/availability/overlay/resignation';
 import { setTimeout as sleep } from 'node:timers/promises';
+import pMap from 'p-map';
 
 /** The interval for listing store records in the absence of Docker events. */
 const LIST_EVERY_MS = 10_000;
@@ -359,7 +360,8 @@ export class Operator {
       );
       this.#ports.journal?.removeExpired(clusters);
       this.#storedClusters = new Set(clusters);
-      await this.#takeOverAll(clusters);
+      // Each takeover requires a Raft write, and the cluster is unmanaged until it completes.
+      await pMap(clusters, (name) => this.#takeOver(name), { concurrency: TAKEOVER_CONCURRENCY });
     } catch (error) {
       this.#ports.log.warn('Could not list the records in the Swarm store; retrying', {
         message: errorMessage(error),
@@ -416,18 +418,6 @@ export class Operator {
   #nodes(): readonly ObservedNode[] {
     const [controller] = this.#controllers.values();
     return controller?.observation().swarm?.nodes ?? [];
-  }
-
-  /**
-   * Takes over several clusters at a time. Each takeover requires a Raft write, and the cluster is
-   * unmanaged until it completes.
-   */
-  async #takeOverAll(clusters: readonly string[]): Promise<void> {
-    const left = clusters.values();
-    const takeOneByOne = async (): Promise<void> => {
-      for (const cluster of left) await this.#takeOver(cluster);
-    };
-    await Promise.all(Array.from({ length: TAKEOVER_CONCURRENCY }, takeOneByOne));
   }
 
   async #takeOver(cluster: string): Promise<void> {

@@ -1,4 +1,5 @@
 /** Keeps Docker from removing the records as unused configs, and notices clusters that have lost them. */
+import pLimit from 'p-limit';
 import { type Log } from '../adapters/log';
 import { type ClusterWarning } from '../core/reporting/conditions/warnings';
 import { errorMessage } from '../core/base/errors';
@@ -22,7 +23,8 @@ export class RecordGuard {
   readonly store: Store;
   readonly #ports: RecordGuardPorts;
   #timer: NodeJS.Timeout | null = null;
-  #last: Promise<unknown> = Promise.resolve();
+  /** A check must not protect a record again between its release and its removal. */
+  readonly #inTurn = pLimit(1);
   #unrecorded: readonly string[] = [];
   #failure = { count: 0, message: '' };
 
@@ -86,12 +88,5 @@ export class RecordGuard {
       this.#failure = { count: this.#failure.count + 1, message: errorMessage(error) };
       log.warn('Could not protect the records; retrying', { error: errorMessage(error) });
     }
-  }
-
-  /** A check must not protect a record again between its release and its removal. */
-  #inTurn(work: () => Promise<void>): Promise<void> {
-    const result = this.#last.then(work, work);
-    this.#last = result;
-    return result;
   }
 }

@@ -1,12 +1,13 @@
 /** Determines the operator's own address and image at startup. */
 import { lookup } from 'node:dns/promises';
 import { networkInterfaces } from 'node:os';
-import { setTimeout as pause } from 'node:timers/promises';
+import pRetry from 'p-retry';
 import { type Log } from '../adapters/log';
 import { type Docker } from '../adapters/swarm/docker';
 import { findOperatorImage } from '../adapters/swarm/root-key';
 import { OperatingError, errorMessage } from '../core/base/errors';
 import { OPERATOR_PORT, OPERATOR_SERVICE } from '../core/base/names';
+import { retryEvery } from '../adapters/retry';
 
 /** Retry interval for dependencies that are not yet available after a node boots. */
 const RETRY_MS = 2_000;
@@ -26,21 +27,15 @@ export async function retryUntilSuccess<T>(
   attempt: () => Promise<T>,
   timeoutMs = Infinity,
 ): Promise<T> {
-  const deadlineMs = performance.now() + timeoutMs;
   let lastError: string | null = null;
-  for (;;) {
-    try {
-      return await attempt();
-    } catch (error) {
-      if (performance.now() >= deadlineMs) throw error;
-      const message = errorMessage(error);
-      if (message !== lastError) {
-        log.warn('Could not complete operator startup; retrying', { message });
-      }
+  return await pRetry(attempt, {
+    ...retryEvery(RETRY_MS, timeoutMs),
+    onFailedAttempt: ({ error: { message } }) => {
+      if (message !== lastError)
+        {log.warn('Could not complete operator startup; retrying', { message });}
       lastError = message;
-      await pause(RETRY_MS);
-    }
-  }
+    },
+  });
 }
 
 /**

@@ -1,6 +1,7 @@
 /** Checks an upstream before this server streams from it or clones it. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Client, type ClientConfig } from 'pg';
+import pRetry from 'p-retry';
 import { OperatingError } from '../../core/base/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import { REPLICATION_ROLE } from '../../core/base/names';
@@ -12,6 +13,7 @@ import {
   type TimelineHistory,
 } from '../../core/postgres/timelines';
 import { type Upstream } from '../../core/postgres/replication-types';
+import { retryEvery } from '../retry';
 import { connectWithFallback, type ConnectionTarget } from './session';
 import {
   CHECKPOINT_TIMELINE_SQL,
@@ -71,17 +73,10 @@ export async function verifyUpstreamAndCreateSlot(
   upstream: Upstream,
   password: string,
 ): Promise<void> {
-  const deadlineMs = performance.now() + ROLES_MAX_MS;
-  for (;;) {
-    try {
-      await reserveSlot(upstream, password);
-      return;
-    } catch (error) {
-      const isTooEarly = (error as { code?: string }).code === INVALID_PASSWORD;
-      if (!isTooEarly || performance.now() > deadlineMs) throw error;
-      await sleep(ROLES_POLL_MS);
-    }
-  }
+  await pRetry(() => reserveSlot(upstream, password), {
+    ...retryEvery(ROLES_POLL_MS, ROLES_MAX_MS),
+    shouldRetry: ({ error }) => (error as { code?: string }).code === INVALID_PASSWORD,
+  });
 }
 
 async function reserveSlot(upstream: Upstream, password: string): Promise<void> {

@@ -1,11 +1,12 @@
 /** Transfers Swarm's Raft leadership. See `planSwarmLeadershipTransfer` for when this happens. */
-import { setTimeout as sleep } from 'node:timers/promises';
+import pRetry from 'p-retry';
 import { OperatingError } from '../../core/base/errors';
 import {
   SWARM_LEADERSHIP_TRANSFER_LABEL,
   formatTransferFinishedLabel,
   formatTransferStartedLabel,
 } from '../../core/availability/failover/swarm-lead';
+import { retryEvery } from '../retry';
 import { type Docker } from './docker';
 
 interface NodeResponse {
@@ -47,23 +48,13 @@ export async function transferSwarmLeadership(docker: Docker, id: string): Promi
 
 /** Promotes the node back to manager, retrying after any error for up to FINISH_MAX_MS. */
 export async function finishLeadershipTransfer(docker: Docker, id: string): Promise<void> {
-  const deadlineMs = performance.now() + FINISH_MAX_MS;
-  for (;;) {
-    try {
-      const node = (await docker.get(`/nodes/${id}`)) as NodeResponse;
-      if (node.Spec.Role === 'manager') return;
-      await setNodeRole(
-        docker,
-        node,
-        'manager',
-        formatTransferFinishedLabel(new Date().toISOString()),
-      );
-      return;
-    } catch (error) {
-      if (performance.now() > deadlineMs) throw error;
-      await sleep(RETRY_MS);
-    }
-  }
+  const promote = async (): Promise<void> => {
+    const node = (await docker.get(`/nodes/${id}`)) as NodeResponse;
+    if (node.Spec.Role === 'manager') return;
+    const note = formatTransferFinishedLabel(new Date().toISOString());
+    await setNodeRole(docker, node, 'manager', note);
+  };
+  await pRetry(promote, retryEvery(RETRY_MS, FINISH_MAX_MS));
 }
 
 async function setNodeRole(

@@ -1,5 +1,5 @@
 /** Removes a volume from the Docker daemon of its node. */
-import { setTimeout as pause } from 'node:timers/promises';
+import pRetry from 'p-retry';
 import { hasErrorCode } from '../../core/base/errors';
 import { CLUSTER_LABEL, isVolumeOfCluster } from '../../core/base/names';
 import { type Docker } from './docker';
@@ -19,16 +19,11 @@ export async function removeLocalVolume(
   name: string,
   attemptsMax = ATTEMPTS_MAX,
 ): Promise<void> {
-  for (let attempt = 1; ; attempt += 1) {
-    try {
-      await removeStoppedTaskContainers(docker, name);
-      await deleteIfPresent(docker, `/volumes/${encodeURIComponent(name)}`);
-      return;
-    } catch (error) {
-      if (attempt >= attemptsMax) throw error;
-      await pause(RETRY_AFTER_MS);
-    }
-  }
+  const remove = async (): Promise<void> => {
+    await removeStoppedTaskContainers(docker, name);
+    await deleteIfPresent(docker, `/volumes/${encodeURIComponent(name)}`);
+  };
+  await pRetry(remove, { retries: attemptsMax - 1, minTimeout: RETRY_AFTER_MS, factor: 1 });
 }
 
 /**

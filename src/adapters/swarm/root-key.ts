@@ -22,10 +22,11 @@ import {
 } from '../../core/swarm/installation/service-spec';
 import { NEXT_ROOT_KEY_SECRET, ROOT_KEY_SECRET } from '../../core/base/names';
 import { fingerprint } from '../keys';
+import { retryOnConflict } from '../retry';
 import { type Docker } from './docker';
 
 const KEY_BYTES = 32;
-const ATTEMPTS_MAX = 5;
+
 /**
  * The label that holds the key's fingerprint, so that the key can be identified without reading the
  * secret.
@@ -214,17 +215,12 @@ async function changeService(
   change: (spec: ServiceSpec) => ServiceSpec,
 ): Promise<RootKeyMountResult> {
   const name = await ownService(docker, containerId);
-  for (let attempt = 1; ; attempt += 1) {
-    try {
-      const service = await readService(docker, name);
-      const body = change(service.Spec);
-      if (body === service.Spec) return 'was mounted already';
-      const query = { version: service.Version.Index };
-      await docker.post(`/services/${service.ID}/update`, { query, body });
-      return 'mounted';
-    } catch (error) {
-      const isStale = error instanceof OperatingError && error.kind === 'stale';
-      if (!isStale || attempt === ATTEMPTS_MAX) throw error;
-    }
-  }
+  return await retryOnConflict(async () => {
+    const service = await readService(docker, name);
+    const body = change(service.Spec);
+    if (body === service.Spec) return 'was mounted already';
+    const query = { version: service.Version.Index };
+    await docker.post(`/services/${service.ID}/update`, { query, body });
+    return 'mounted';
+  });
 }

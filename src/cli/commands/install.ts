@@ -43,6 +43,7 @@ import {
   findRequiredMtu,
   selectInstallationProblems,
 } from '../../core/reporting/doctor/installation-advice';
+import { retryOnConflict } from '../../adapters/retry';
 import { findLaterBuild } from '../image-build-name';
 import { provideLocalImage, type MissingImageOptions } from '../missing-image';
 import { collectDiagnostics, formatDoctorFindings } from './doctor';
@@ -174,14 +175,13 @@ interface DeploymentResult {
  * Maximum number of attempts when the service is being updated concurrently. Each attempt
  * recomputes the service spec.
  */
-const ATTEMPTS_MAX = 5;
 
 async function deployOperators(
   ports: CliPorts,
   request: DeploymentRequest,
 ): Promise<DeploymentResult> {
   const { output } = ports;
-  const changed = await applyWithRetry(ports, request);
+  const changed = await retryOnConflict(() => createOrUpdateService(ports, request));
   const { before, after, existingTaskIds } = changed;
   const image = serviceImage(after);
   if (isSame(before, after)) {
@@ -202,20 +202,6 @@ async function deployOperators(
   }
   await cleanUpRegistryLogins(ports);
   return changed;
-}
-
-async function applyWithRetry(
-  ports: CliPorts,
-  request: DeploymentRequest,
-): Promise<DeploymentResult> {
-  for (let attempt = 1; ; attempt += 1) {
-    try {
-      return await createOrUpdateService(ports, request);
-    } catch (error) {
-      const isStale = error instanceof OperatingError && error.kind === 'stale';
-      if (!isStale || attempt === ATTEMPTS_MAX) throw error;
-    }
-  }
 }
 
 async function createOrUpdateService(

@@ -3,7 +3,7 @@
  * previous key stays valid until the user runs `--finish`, which leaves time to update the clients'
  * passwords.
  */
-import { errorMessage, OperatingError } from '../../core/base/errors';
+import { errorMessage } from '../../core/base/errors';
 import { NEXT_ROOT_KEY_SECRET, stateRecordName } from '../../core/base/names';
 import { type ClusterState } from '../../core/model/state';
 import {
@@ -15,6 +15,7 @@ import {
 } from '../../core/swarm/installation/service-spec';
 import { revokeAllPreviousPasswords } from '../../core/reconcile/transitions/credentials';
 import { findKeyRotationBlocker } from '../../core/availability/restarts/key-rotation';
+import { retryOnConflict } from '../../adapters/retry';
 import { listClusterNames, loadCluster } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { waitForOperators } from '../operator/wait';
@@ -134,8 +135,6 @@ async function requireOperatorService(ports: CliPorts): Promise<{ readonly spec:
   );
 }
 
-const ATTEMPTS_MAX = 5;
-
 async function changeOperators(
   ports: CliPorts,
   seconds: number,
@@ -143,20 +142,14 @@ async function changeOperators(
 ): Promise<void> {
   const installation = ports.connect().installation();
   const existingTaskIds = new Set((await installation.tasks()).map(({ id }) => id));
-  let image = '';
-  for (let attempt = 1; image === ''; attempt += 1) {
+  const image = await retryOnConflict(async () => {
     const service = await installation.service();
     if (service === null) {
       throw createCommandError('NotInstalled', 'The operator service no longer exists.');
     }
-    try {
-      await installation.update(service, change(service.spec), null);
-      image = service.spec.TaskTemplate.ContainerSpec.Image;
-    } catch (error) {
-      const isStale = error instanceof OperatingError && error.kind === 'stale';
-      if (!isStale || attempt === ATTEMPTS_MAX) throw error;
-    }
-  }
+    await installation.update(service, change(service.spec), null);
+    return service.spec.TaskTemplate.ContainerSpec.Image;
+  });
   await waitForOperators(ports, { seconds, existingTaskIds, isFirst: false, image });
 }
 

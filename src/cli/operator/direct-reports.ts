@@ -2,6 +2,7 @@
  * Asks the servers for their reports without the Swarm's store. Docker keeps a network's addresses
  * outside Raft, and answers without a quorum if the network is named by its full ID.
  */
+import pMap from 'p-map';
 import { type Docker } from '../../adapters/swarm/docker';
 import { CONTROL_NETWORK, INSTANCE_PORT } from '../../core/base/names';
 import { type DirectReport } from '../ports';
@@ -53,9 +54,5 @@ export async function collectDirectReports(
       return { service, problem: errorMessage(error) };
     }
   };
-  const reports: DirectReport[] = [];
-  for (let at = 0; at < targets.length; at += CONCURRENT_REQUESTS) {
-    reports.push(...(await Promise.all(targets.slice(at, at + CONCURRENT_REQUESTS).map(ask))));
-  }
-  return reports;
+  return await pMap(targets, ask, { concurrency: CONCURRENT_REQUESTS });
 }

@@ -31,6 +31,10 @@ export class OperatingError extends Error {
 export const hasErrorCode = (error: unknown, ...codes: readonly Reason[]): boolean =>
   error instanceof OperatingError && codes.includes(error.code);
 
+/** Whether the error is an `OperatingError` of one of these kinds. */
+export const hasErrorKind = (error: unknown, ...kinds: readonly ErrorKind[]): boolean =>
+  error instanceof OperatingError && kinds.includes(error.kind);
+
 /** Returns the message of a thrown value, which need not be an `Error`. */
 export function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);

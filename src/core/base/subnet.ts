@@ -1,4 +1,5 @@
 /** IPv4 subnets in CIDR notation, as used by overlay networks. */
+import { IPv4 } from 'ipaddr.js';
 
 export interface Subnet {
   /** First address as an unsigned 32-bit number. */
@@ -11,7 +12,7 @@ export type ParsedSubnet =
   | { readonly kind: 'problem'; readonly message: string; readonly hint: string };
 
 const HINT = 'use CIDR notation, such as 10.0.200.0/24';
-const FORM = /^(\d{1,3})\.(\d{1,3})\.(\d{1,3})\.(\d{1,3})\/(\d{1,2})$/;
+const FORM = /^\d{1,3}(\.\d{1,3}){3}\/\d{1,2}$/;
 
 export function parseSubnet(text: string): ParsedSubnet {
   const shown = JSON.stringify(text.length > 40 ? `${text.slice(0, 40)}…` : text);
@@ -20,17 +21,17 @@ export function parseSubnet(text: string): ParsedSubnet {
     message,
     hint,
   });
-  const match = FORM.exec(text);
-  if (match === null) return problem(`invalid IPv4 subnet ${shown}`);
-  const octets = match.slice(1, 5);
-  const prefix = Number(match[5]);
-  if (octets.some((octet) => Number(octet) > 255 || String(Number(octet)) !== octet)) {
+  if (!FORM.test(text)) return problem(`invalid IPv4 subnet ${shown}`);
+  const [dotted = '', length] = text.split('/');
+  const prefix = Number(length);
+  // This also rejects leading zeros, which Docker does not accept.
+  if (!IPv4.isValidFourPartDecimal(dotted)) {
     return problem(`invalid IPv4 subnet ${shown}: each octet must be a number from 0 to 255`);
   }
   if (prefix > 32) {
     return problem(`invalid IPv4 subnet ${shown}: the prefix length must be at most 32`);
   }
-  const address = octets.reduce((sum, octet) => sum * 256 + Number(octet), 0);
+  const address = addressToNumber(dotted);
   const size = 2 ** (32 - prefix);
   const first = address - (address % size);
   if (first !== address) {
@@ -39,6 +40,10 @@ export function parseSubnet(text: string): ParsedSubnet {
   }
   return { kind: 'subnet', subnet: { first, prefix } };
 }
+
+/** Converts an IPv4 address in dotted decimal notation to an unsigned 32-bit number. */
+export const addressToNumber = (address: string): number =>
+  address.split('.').reduce((sum, octet) => sum * 256 + Number(octet), 0);
 
 export function formatSubnet({ first, prefix }: Subnet): string {
   const octets = [24, 16, 8, 0].map((shift) => Math.floor(first / 2 ** shift) % 256);

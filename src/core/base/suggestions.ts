@@ -1,4 +1,5 @@
 /** Suggests corrections for misspelled names. */
+import { distance as levenshtein } from 'fastest-levenshtein';
 
 /**
  * The maximum length of a word for which a correction is suggested. No field or parameter name is
@@ -6,28 +7,13 @@
  */
 const WORD_LENGTH_MAX = 80;
 
-/**
- * Returns the number of insertions, deletions, substitutions and adjacent transpositions needed to
- * turn one word into the other.
- */
-export function editDistance(a: string, b: string): number {
-  const rows: number[][] = [Array.from({ length: b.length + 1 }, (_, column) => column)];
-  const at = (row: number, column: number) => rows[row]?.[column] ?? Infinity;
-  for (let row = 1; row <= a.length; row += 1) {
-    const current = [row];
-    rows.push(current);
-    for (let column = 1; column <= b.length; column += 1) {
-      const differs = a[row - 1] === b[column - 1] ? 0 : 1;
-      const isSwap = a[row - 1] === b[column - 2] && a[row - 2] === b[column - 1];
-      current[column] = Math.min(
-        at(row - 1, column - 1) + differs,
-        at(row - 1, column) + 1,
-        at(row, column - 1) + 1,
-        isSwap ? at(row - 2, column - 2) + 1 : Infinity,
-      );
-    }
-  }
-  return at(a.length, b.length);
+/** The Levenshtein distance, except that one transposition of adjacent letters counts as one edit. */
+function editDistance(a: string, b: string): number {
+  const transposed = Array.from(
+    a.slice(1),
+    (next, at) => a.slice(0, at) + next + a.charAt(at) + a.slice(at + 2),
+  );
+  return Math.min(levenshtein(a, b), ...transposed.map((each) => 1 + levenshtein(each, b)));
 }
 
 /**

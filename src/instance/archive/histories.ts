@@ -5,6 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { readdir, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import pLimit from 'p-limit';
 import { type Log } from '../../adapters/log';
 import { writeFileDurably } from '../../adapters/postgres/durable-files';
 import {
@@ -58,7 +59,7 @@ export class TimelineHistoryCache {
   #scanning: Promise<void> | null = null;
   #limit: number | null = null;
   #isUnlimited = false;
-  #loading: Promise<void> = Promise.resolve();
+  readonly #serialize = pLimit(1);
   #joined: { readonly parts: readonly TimelineHistoryFiles[]; readonly all: TimelineHistoryFiles } =
     {
       parts: [],
@@ -249,12 +250,6 @@ export class TimelineHistoryCache {
     const known = this.#entries.get(key) ?? entry;
     this.#entries.set(key, known);
     return known;
-  }
-
-  async #serialize(update: () => Promise<void>): Promise<void> {
-    const learning = this.#loading.then(update);
-    this.#loading = learning.catch(() => undefined);
-    await learning;
   }
 
   /**

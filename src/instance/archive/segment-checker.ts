@@ -1,5 +1,6 @@
 /** Checks the contents of WAL segments, including the records that they share with archived ones. */
 import { createHash } from 'node:crypto';
+import pLimit from 'p-limit';
 import {
   doSegmentsJoin,
   isInsideRecord,
@@ -51,7 +52,7 @@ const CACHED_SCANS_MAX = 512;
 export class SegmentChecker {
   readonly #options: SegmentCheckerOptions;
   readonly #scans = new Map<string, SegmentScan>();
-  #admission: Promise<unknown> = Promise.resolve();
+  readonly #inTurn = pLimit(1);
 
   constructor(options: SegmentCheckerOptions) {
     this.#options = options;
@@ -72,16 +73,13 @@ export class SegmentChecker {
     scan: SegmentScan,
     add: () => Promise<void>,
   ): Promise<SegmentDamage | null> {
-    const admit = async (): Promise<SegmentDamage | null> => {
+    return await this.#inTurn(async () => {
       const damage = (await this.checkPrefix(scan)) ?? (await this.#checkEnd(scan));
       if (damage !== null && !(await this.#options.mayBeUnfinished(scan.segment))) return damage;
       this.#remember(stored, scan);
       await add();
       return null;
-    };
-    const admission = this.#admission.then(admit, admit);
-    this.#admission = admission;
-    return await admission;
+    });
   }
 
   /** Checks an archived file whose hash has just been verified. */

@@ -20,6 +20,7 @@
  */
 import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import pLimit from 'p-limit';
 import { forEachInSlices } from '../../adapters/slices';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
 import {
@@ -116,7 +117,7 @@ export class BackupCatalogue {
   >();
   /** Damage records that could not be written to the volume, by backup ID. */
   readonly #unsavedDamage = new Map<string, BackupVerification>();
-  #damageWrite: Promise<unknown> = Promise.resolve();
+  readonly #damageWrites = pLimit(1);
   readonly #intactAtMs = new Map<string, number>();
   readonly #recalled = new Set<string>();
 
@@ -349,7 +350,7 @@ export class BackupCatalogue {
         `${JSON.stringify(withFormatVersion(damage))}\n`,
       );
     // Two checks can find the same damage, and their writes would share a temporary file.
-    await (this.#damageWrite = this.#damageWrite.then(write, write));
+    await this.#damageWrites(write);
     this.#unsavedDamage.delete(id);
   }
 

@@ -5,6 +5,7 @@
 import { mkdir, readFile, rename } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import pLimit from 'p-limit';
 import { forEachConcurrently } from '../../adapters/concurrently';
 import { type PeerClient } from '../../adapters/control/peer-client';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
@@ -42,8 +43,8 @@ export interface BackupPullOptions {
 export class BackupCopier {
   readonly #catalogue: BackupCatalogue;
   readonly #peers: BackupPeers;
-  /** The tail of the queue that serializes copy operations. */
-  #last: Promise<unknown> = Promise.resolve();
+  /** Serializes the copy operations. */
+  readonly #inTurn = pLimit(1);
 
   constructor(catalogue: BackupCatalogue, peers: BackupPeers) {
     this.#catalogue = catalogue;
@@ -104,14 +105,7 @@ export class BackupCopier {
    * Copies run one at a time. If the backup already exists locally, the peer is not contacted.
    */
   async pull(options: BackupPullOptions): Promise<CataloguedBackup> {
-    const before = this.#last;
-    const own = (async (): Promise<CataloguedBackup> => {
-      // Ignore a failure of the previous copy, which is reported to its own caller.
-      await before.catch(() => undefined);
-      return await this.#pull(options);
-    })();
-    this.#last = own;
-    return await own;
+    return await this.#inTurn(() => this.#pull(options));
   }
 
   async #pull(options: BackupPullOptions): Promise<CataloguedBackup> {

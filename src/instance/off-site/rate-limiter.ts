@@ -1,5 +1,6 @@
 /** Limits the average rate of off-site uploads (`archive.remote.maxRate`). */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { KeyedQueue } from '../../adapters/keyed-queue';
 import { type WorkerRunContext } from '../workers/worker';
 
 /** The longest sleep, after which a changed limit takes effect and progress is reported. */
@@ -14,7 +15,7 @@ export class UploadRateLimiter {
   /** For each kind, the admitted bytes that had not been paid for at `#settledAtMs`. */
   #debts: ReadonlyMap<string, number> = new Map();
   #settledAtMs = 0;
-  readonly #lastWaiters = new Map<string, Promise<unknown>>();
+  readonly #waiters = new KeyedQueue();
 
   /** `bytesPerSecond` returns the current limit, or undefined if there is none. */
   constructor(bytesPerSecond: () => number | undefined) {
@@ -24,10 +25,7 @@ export class UploadRateLimiter {
   /** Waits until `bytes` may be sent. Parts of the same kind are admitted in order. */
   async admit(kind: string, bytes: number, work: WorkerRunContext): Promise<void> {
     if (this.#bytesPerSecond() === undefined) return;
-    const previous = this.#lastWaiters.get(kind) ?? Promise.resolve();
-    const admitted = previous.then(async () => await this.#borrow(kind, bytes, work));
-    this.#lastWaiters.set(kind, Promise.allSettled([admitted]));
-    await admitted;
+    await this.#waiters.run(kind, () => this.#borrow(kind, bytes, work));
   }
 
   async #borrow(kind: string, bytes: number, work: WorkerRunContext): Promise<void> {

@@ -2,6 +2,7 @@
  * Gives a user a temporary superuser login, valid only from the operators' networks. The password
  * expires after ten minutes, but established sessions continue.
  */
+import pLimit from 'p-limit';
 import { deriveSuperuserPassword } from '../../adapters/keys';
 import {
   withLocalConnection,
@@ -34,7 +35,7 @@ export interface SuperuserAccessOptions {
 
 export class SuperuserAccess {
   readonly #options: SuperuserAccessOptions;
-  #previous: Promise<unknown> = Promise.resolve();
+  readonly #inTurn = pLimit(1);
   #granted = { id: '', untilMs: -Infinity };
   /** Updates pg_hba.conf to allow the login. */
   #updateHba: () => Promise<void> = async () => {
@@ -54,9 +55,7 @@ export class SuperuserAccess {
    * the same file.
    */
   async open(request: SuperuserLoginRequest): Promise<string> {
-    const granted = this.#previous.then(async () => await this.#grant(request));
-    this.#previous = Promise.allSettled([granted]);
-    return await granted.catch((error: unknown) => {
+    return await this.#inTurn(() => this.#grant(request)).catch((error: unknown) => {
       if (error instanceof OperatingError) throw error;
       const message = `Could not grant temporary superuser access: ${errorMessage(error)}`;
       throw new OperatingError('transient', 'QueryFailed', message, error);

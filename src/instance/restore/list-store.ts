@@ -3,6 +3,7 @@
  * anything.
  */
 import { rm } from 'node:fs/promises';
+import pRetry from 'p-retry';
 import { hasErrorCode } from '../../core/base/errors';
 import { planDownload } from '../../core/backups/off-site/choose';
 import {
@@ -24,13 +25,11 @@ export async function listOffSiteStoreContents(
   location: StoreLocation,
   shouldVerify: boolean,
 ): Promise<StoreListing> {
-  for (let attempt = 1; ; attempt += 1) {
-    try {
-      return await listOnce(location, shouldVerify);
-    } catch (error) {
-      if (!hasErrorCode(error, 'RemoteGone') || attempt === MAX_STORE_LISTINGS) throw error;
-    }
-  }
+  return await pRetry(() => listOnce(location, shouldVerify), {
+    retries: MAX_STORE_LISTINGS - 1,
+    minTimeout: 0,
+    shouldRetry: ({ error }) => hasErrorCode(error, 'RemoteGone'),
+  });
 }
 
 async function listOnce(location: StoreLocation, shouldVerify: boolean): Promise<StoreListing> {

@@ -5,6 +5,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import pLimit from 'p-limit';
 import { type LocalConnection } from '../../adapters/postgres/local-connection';
 import { rejectExternalTablespaces } from '../../adapters/postgres/tablespaces';
 import { parseWalSegmentName, segmentStartLsn } from '../../core/backups/archive/wal-files';
@@ -103,7 +104,7 @@ export class RestoreMonitor implements Worker {
   readonly #preparation: RestorePreparation;
   readonly #recalled: RecalledFiles;
   /** The steps that use the preparation run one at a time. */
-  #lastStep: Promise<unknown> = Promise.resolve();
+  readonly #inTurn = pLimit(1);
   /** True at first, because an earlier process may have left an unpacked backup. */
   #needsCleanup = true;
   /** The approximate replay position: the start of the most recently requested segment. */
@@ -203,12 +204,6 @@ export class RestoreMonitor implements Worker {
       );
     }
     this.#isArchiveOffered = isNeeded;
-  }
-
-  async #inTurn<T>(step: () => Promise<T>): Promise<T> {
-    const result = this.#lastStep.then(step, step);
-    this.#lastStep = result;
-    return await result;
   }
 
   #requestFeasibilityCheck(order: InPlaceRestoreRequest | null): void {

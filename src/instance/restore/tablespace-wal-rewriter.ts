@@ -4,6 +4,7 @@
  */
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import pLimit from 'p-limit';
 import { stripTablespaceLocations } from '../../adapters/postgres/tablespace-records';
 import { addTablespaceLocations } from '../../adapters/postgres/tablespaces';
 import { WAL_LONG_PAGE_HEADER, WAL_PAGE_HEADER } from '../../core/postgres/wal-layout';
@@ -14,7 +15,7 @@ export class TablespaceWalRewriter {
   readonly #dataDirectory: string;
   /** Partial records that continue into the next segment, keyed by that segment's start LSN. */
   readonly #unfinished = new Map<bigint, Buffer>();
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #inTurn = pLimit(1);
 
   constructor(dataDirectory: string) {
     this.#dataDirectory = dataDirectory;
@@ -29,9 +30,7 @@ export class TablespaceWalRewriter {
   /** Rewrites a segment before PostgreSQL reads it. Other files are left unchanged. */
   async prepare(path: string, name = path.slice(path.lastIndexOf('/') + 1)): Promise<void> {
     if (!SEGMENT.test(name)) return;
-    const mine = this.#last.then(async () => await this.#prepare(path));
-    this.#last = mine.catch(() => undefined);
-    await mine;
+    await this.#inTurn(() => this.#prepare(path));
   }
 
   async #prepare(path: string): Promise<void> {
