@@ -108,8 +108,9 @@ export class FileEventJournal implements EventJournal {
    */
   async #enqueue<T>(work: () => Promise<T>): Promise<T> {
     const { activeCount, pendingCount } = this.#queue;
-    if (activeCount + pendingCount >= MAX_QUEUED_OPERATIONS)
-      {throw new Error('the disk is not responding');}
+    if (activeCount + pendingCount >= MAX_QUEUED_OPERATIONS) {
+      throw new Error('the disk is not responding');
+    }
     return await this.#queue(work);
   }
 

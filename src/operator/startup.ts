@@ -31,8 +31,9 @@ export async function retryUntilSuccess<T>(
   return await pRetry(attempt, {
     ...retryEvery(RETRY_MS, timeoutMs),
     onFailedAttempt: ({ error: { message } }) => {
-      if (message !== lastError)
-        {log.warn('Could not complete operator startup; retrying', { message });}
+      if (message !== lastError) {
+        log.warn('Could not complete operator startup; retrying', { message });
+      }
       lastError = message;
     },
   });

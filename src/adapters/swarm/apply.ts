@@ -28,6 +28,13 @@ import { ABANDONED_TASK } from '../../core/swarm/services/tasks';
 import { type Docker } from './docker';
 import { readControlNetwork } from './networks';
 import { removeVolumes } from './volumes';
+import {
+  type InfoResponse,
+  type NodeResponse,
+  type NetworkResponse,
+  type SecretResponse,
+} from './responses';
+import { deleteIfPresent } from './local-volumes';
 
 /** Returns the value of a cluster secret, or null if it cannot be derived yet. */
 export type SecretValueProvider = (secret: DesiredSecret) => string | null;
@@ -51,9 +58,9 @@ export async function applySwarmStep(
     case 'update-service':
       return updateService(docker, step, authFor);
     case 'remove-service':
-      return remove(docker, `/services/${step.id}`);
+      return deleteIfPresent(docker, `/services/${step.id}`);
     case 'remove-secret':
-      return remove(docker, `/secrets/${step.id}`);
+      return deleteIfPresent(docker, `/secrets/${step.id}`);
     case 'remove-network':
       return removeNetwork(docker, step);
     case 'remove-volumes':
@@ -140,10 +147,8 @@ async function withReadOnlyRoot(
   const { ContainerSpec, Placement } = spec.TaskTemplate;
   if (String(ContainerSpec['Args']) !== 'instance') return withRuntimeMounts(spec, undefined);
   const id = /node\.id==(\S+)/.exec(Placement.Constraints.join(' '))?.[1] ?? '';
-  const node = (await docker.get(`/nodes/${id}`)) as {
-    readonly Description?: { readonly Engine?: { readonly EngineVersion?: string } };
-  };
-  return withRuntimeMounts(spec, node.Description?.Engine?.EngineVersion);
+  const node = (await docker.get(`/nodes/${id}`)) as NodeResponse;
+  return withRuntimeMounts(spec, node.Description.Engine?.EngineVersion);
 }
 
 /** Has the effect of `docker service update --force`. */
@@ -173,9 +178,7 @@ const replacesContainer = (difference: string): boolean =>
  * left as the administrator configured it.
  */
 async function withRotation(docker: Docker, spec: DesiredServiceSpec): Promise<DesiredServiceSpec> {
-  const { LoggingDriver: defaultDriver } = (await docker.get('/info')) as {
-    readonly LoggingDriver?: string;
-  };
+  const { LoggingDriver: defaultDriver } = (await docker.get('/info')) as InfoResponse;
   return defaultDriver === ROTATING_LOG_DRIVER ? withLogRotation(spec) : spec;
 }
 
@@ -184,17 +187,9 @@ async function removeNetwork(
   { id, ifUnused }: Extract<SwarmStep, { kind: 'remove-network' }>,
 ): Promise<void> {
   try {
-    await remove(docker, `/networks/${id}`);
+    await deleteIfPresent(docker, `/networks/${id}`);
   } catch (error) {
     if (ifUnused !== true || !hasErrorCode(error, 'StillInUse')) throw error;
-  }
-}
-
-async function remove(docker: Docker, path: string): Promise<void> {
-  try {
-    await docker.delete(path);
-  } catch (error) {
-    if (!hasErrorCode(error, 'NotFound')) throw error;
   }
 }
 
@@ -235,7 +230,7 @@ async function withIds(docker: Docker, spec: DesiredServiceSpec): Promise<Desire
 
 async function networkId(docker: Docker, name: string): Promise<string> {
   const query = { filters: { name: [name], scope: ['swarm'] } };
-  const found = (await docker.get('/networks', { query })) as { Id: string; Name: string }[];
+  const found = (await docker.get('/networks', { query })) as NetworkResponse[];
   return requireSingleId(
     `network ${name}`,
     found.filter((each) => each.Name === name).map((each) => each.Id),
@@ -244,10 +239,7 @@ async function networkId(docker: Docker, name: string): Promise<string> {
 
 async function secretId(docker: Docker, name: string): Promise<string> {
   const query = { filters: { name: [name] } };
-  const found = (await docker.get('/secrets', { query })) as {
-    ID: string;
-    Spec: { Name: string };
-  }[];
+  const found = (await docker.get('/secrets', { query })) as SecretResponse[];
   const ids = found.filter((each) => each.Spec.Name === name).map((each) => each.ID);
   if (ids.length === 0 && !name.startsWith('pgswarm.')) {
     const text = `The Docker secret ${name} does not exist. Create it (docker secret create ${name} FILE), or correct the name in the cluster file.`;

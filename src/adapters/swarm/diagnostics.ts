@@ -20,12 +20,17 @@ import { errorMessage, hasErrorCode } from '../../core/base/errors';
 import { type Workloads } from '../../core/reporting/doctor/other-services';
 import { inspectLocalHost } from '../machine';
 import { type Docker } from './docker';
+import { parseDockerNetwork, parseDockerNode } from './observe';
 import {
-  parseDockerNetwork,
-  parseDockerNode,
-  type DockerNetworkResponse,
-  type DockerNodeResponse,
-} from './observe';
+  type InfoResponse,
+  type NodeResponse,
+  type NetworkResponse,
+  type ServiceResponse,
+  type PortResponse,
+  type MountResponse,
+  type TaskResponse,
+  type ContainerResponse,
+} from './responses';
 
 /**
  * The diagnostics collected from Docker and its host. The remaining diagnostics come from the store
@@ -98,22 +103,6 @@ async function querySwarm(docker: DockerReader): Promise<SwarmObjects> {
 
 // ── the connected daemon ─────────────────────────────────────────────────────────────────────
 
-interface InfoResponse {
-  readonly Name: string;
-  readonly SystemTime?: string;
-  readonly SecurityOptions?: readonly string[] | null;
-  readonly LoggingDriver: string;
-  readonly DockerRootDir: string;
-  readonly Swarm?: {
-    readonly NodeID?: string;
-    readonly NodeAddr?: string;
-    readonly LocalNodeState?: string;
-    readonly ControlAvailable?: boolean;
-    readonly Error?: string;
-    readonly RemoteManagers?: readonly { readonly Addr: string }[] | null;
-  };
-}
-
 interface Info {
   readonly engine: EngineDiagnostics;
   readonly address: string;
@@ -161,13 +150,6 @@ export function estimateClockSkewMs(
 
 const SERVICE_LABEL = 'com.docker.swarm.service.name';
 
-interface ContainerResponse {
-  readonly Id: string;
-  readonly Names: readonly string[];
-  readonly Labels: Readonly<Record<string, string>>;
-  readonly Ports: readonly { readonly PublicPort?: number; readonly Type: string }[];
-}
-
 async function queryContainers(docker: DockerReader): Promise<readonly ContainerDiagnostics[]> {
   const running = (await docker.get('/containers/json')) as readonly ContainerResponse[];
   return Promise.all(
@@ -211,17 +193,7 @@ async function queryLogConfig(
 
 // ── the Swarm ────────────────────────────────────────────────────────────────────────────────
 
-interface NodeDetails extends DockerNodeResponse {
-  readonly Description: DockerNodeResponse['Description'] & {
-    readonly Platform?: { readonly Architecture?: string; readonly OS?: string };
-    readonly Engine?: { readonly EngineVersion?: string };
-    readonly Resources?: { readonly MemoryBytes?: number };
-  };
-  readonly ManagerStatus?:
-    (DockerNodeResponse['ManagerStatus'] & { readonly Reachability?: string }) | null;
-}
-
-function toNodeDiagnostics(node: NodeDetails): NodeDiagnostics {
+function toNodeDiagnostics(node: NodeResponse): NodeDiagnostics {
   const { Platform: platform, Engine: engine } = node.Description;
   const observed = parseDockerNode(node);
   const memoryBytes = node.Description.Resources?.MemoryBytes;
@@ -237,12 +209,7 @@ function toNodeDiagnostics(node: NodeDetails): NodeDiagnostics {
   };
 }
 
-interface NetworkDetails extends DockerNetworkResponse {
-  readonly Scope: string;
-  readonly Options?: Readonly<Record<string, string>> | null;
-}
-
-function toNetworkDiagnostics(network: NetworkDetails): NetworkDiagnostics {
+function toNetworkDiagnostics(network: NetworkResponse): NetworkDiagnostics {
   const mtu = Number(network.Options?.['com.docker.network.driver.mtu'] ?? 0);
   const stack = network.Labels?.['com.docker.stack.namespace'];
   return {
@@ -253,41 +220,7 @@ function toNetworkDiagnostics(network: NetworkDetails): NetworkDiagnostics {
   };
 }
 
-interface PortResponse {
-  readonly Protocol?: string;
-  readonly PublishedPort?: number;
-  readonly PublishMode?: string;
-}
-
-interface ServiceDetails {
-  readonly ID: string;
-  readonly Spec: {
-    readonly Name: string;
-    readonly Labels?: Readonly<Record<string, string>> | null;
-    readonly Mode?: { readonly Global?: object };
-    readonly TaskTemplate: {
-      readonly Placement?: { readonly Constraints?: readonly string[] | null };
-      readonly ContainerSpec?: {
-        readonly Image: string;
-        readonly Mounts?: readonly MountResponse[] | null;
-        readonly Args?: readonly string[] | null;
-        readonly Env?: readonly string[] | null;
-        readonly Secrets?:
-          | readonly {
-              readonly SecretName: string;
-              readonly File?: { readonly Name: string } | null;
-            }[]
-          | null;
-      };
-    };
-    readonly EndpointSpec?: { readonly Ports?: readonly PortResponse[] | null };
-  };
-  /** The service's published ports, including those that Swarm assigned automatically. */
-  readonly Endpoint?: { readonly Ports?: readonly PortResponse[] | null };
-  readonly UpdateStatus?: { readonly State?: string } | null;
-}
-
-function toServiceDiagnostics(service: ServiceDetails): ServiceDiagnostics {
+function toServiceDiagnostics(service: ServiceResponse): ServiceDiagnostics {
   const { Spec: spec, Endpoint: endpoint } = service;
   const container = spec.TaskTemplate.ContainerSpec;
   return {
@@ -309,24 +242,12 @@ function toServiceDiagnostics(service: ServiceDetails): ServiceDiagnostics {
 const readPlacementFacts = ({
   Mode: mode,
   TaskTemplate: { ContainerSpec: container, Placement: placement },
-}: ServiceDetails['Spec']): Partial<ServiceDiagnostics> => ({
+}: ServiceResponse['Spec']): Partial<ServiceDiagnostics> => ({
   constraints: placement?.Constraints ?? [],
   isGlobal: mode?.Global !== undefined,
   hasLocalData: container?.Mounts?.some(isLocalData) === true,
   movesSwarmLead: container?.Env?.includes('PGSWARM_MOVE_SWARM_LEAD=on') === true,
 });
-
-interface MountResponse {
-  readonly Type?: string;
-  readonly Source?: string;
-  readonly ReadOnly?: boolean;
-  readonly VolumeOptions?: {
-    readonly DriverConfig?: {
-      readonly Name?: string;
-      readonly Options?: { readonly type?: string };
-    };
-  };
-}
 
 function isLocalData({ Type, Source = '', ReadOnly, VolumeOptions }: MountResponse): boolean {
   if (ReadOnly === true || Source === '') return false;
@@ -336,15 +257,15 @@ function isLocalData({ Type, Source = '', ReadOnly, VolumeOptions }: MountRespon
 }
 
 export async function listWorkloads(docker: DockerReader): Promise<Workloads> {
-  const services = (await docker.get('/services')) as readonly ServiceDetails[];
-  const tasks = (await docker.get('/tasks')) as readonly TaskDetails[];
+  const services = (await docker.get('/services')) as readonly ServiceResponse[];
+  const tasks = (await docker.get('/tasks')) as readonly TaskResponse[];
   return { services: services.map(toServiceDiagnostics), tasks: tasks.map(toTaskDiagnostics) };
 }
 
 /** Recognizes an operator service as defined in manifests/pgswarm.yaml, regardless of its name. */
 function isOperator({
   TaskTemplate: { ContainerSpec: container },
-}: ServiceDetails['Spec']): boolean {
+}: ServiceResponse['Spec']): boolean {
   const isNamed = container?.Env?.some((each) => each.startsWith('PGSWARM_NODE=')) === true;
   return isNamed && container.Args?.[0] === 'operator';
 }
@@ -354,16 +275,7 @@ const publishedPort = (port: PortResponse): readonly PublishedPort[] =>
     ? []
     : [{ port: port.PublishedPort, mode: port.PublishMode ?? 'ingress' }];
 
-interface TaskDetails {
-  readonly ServiceID: string;
-  readonly NodeID?: string;
-  readonly CreatedAt: string;
-  readonly DesiredState: string;
-  readonly Spec: { readonly ContainerSpec?: { readonly Image: string } };
-  readonly Status: { readonly State: string; readonly Err?: string };
-}
-
-const toTaskDiagnostics = (task: TaskDetails): TaskDiagnostics => ({
+const toTaskDiagnostics = (task: TaskResponse): TaskDiagnostics => ({
   serviceId: task.ServiceID,
   nodeId: emptyToNull(task.NodeID),
   state: task.Status.State,

@@ -12,6 +12,7 @@ import { DockerClient } from './dockerode';
 import { findDockerEndpoint, type DockerEndpoint } from './endpoint';
 import { classifyDockerError } from './errors';
 import { SshHttpAgent } from './ssh';
+import { type InfoResponse } from './responses';
 
 /**
  * The default request timeout. A healthy manager responds in milliseconds, but requests hang while
@@ -163,9 +164,7 @@ export function createDockerClient(): Docker {
 
 /** Throws an error with a hint unless the daemon is a Swarm manager. */
 export async function requireSwarmManager(docker: Docker): Promise<void> {
-  const info = (await docker.get('/info')) as {
-    Swarm?: { LocalNodeState?: string; ControlAvailable?: boolean };
-  };
+  const info = (await docker.get('/info')) as InfoResponse;
   if (info.Swarm?.ControlAvailable === true) return;
   const state = info.Swarm?.LocalNodeState ?? 'inactive';
   if (state === 'active') {

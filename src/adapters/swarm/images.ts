@@ -1,12 +1,19 @@
 /** Builds, pulls and pushes images, and copies them between Docker daemons. */
 import { Readable } from 'node:stream';
 import { type DockerProgressMessage } from '../../core/swarm/images/progress';
-import { hasErrorCode } from '../../core/base/errors';
+import { nullOnErrorCode } from '../../core/base/errors';
 import { CLUSTER_LABEL } from '../../core/base/names';
 import { withDefaultImageTag } from '../../core/swarm/services/image-name';
+import { type ServiceSpec } from '../../core/swarm/installation/service-spec';
 import { ANONYMOUS_REGISTRY_AUTH } from '../registry-credentials';
 import { type Docker } from './docker';
 import { classifyDockerError } from './errors';
+import {
+  type InfoResponse,
+  type NodeResponse,
+  type ServiceResponse,
+  type ContainerResponse,
+} from './responses';
 
 /** The timeout for registry queries, which go through the daemon. */
 export const REGISTRY_TIMEOUT_MS = 15_000;
@@ -58,20 +65,17 @@ export class ImageClient {
 
   /** Looks up an image by name. Returns null if it does not exist. */
   async find(name: string): Promise<ImageInfo | null> {
-    try {
-      const response = (await this.#docker.get(`/images/${name}/json`)) as ImageResponse;
-      const { Created: createdAt = '', RootFS: files, Config: config } = response;
-      return {
-        createdAt,
-        layers: files?.Layers ?? [],
-        architecture: response.Architecture ?? '',
-        digests: response.RepoDigests ?? [],
-        environment: config?.Env ?? [],
-      };
-    } catch (error) {
-      if (hasErrorCode(error, 'NotFound')) return null;
-      throw error;
-    }
+    const found = await this.#docker.get(`/images/${name}/json`).catch(nullOnErrorCode('NotFound'));
+    if (found === null) return null;
+    const response = found as ImageResponse;
+    const { Created: createdAt = '', RootFS: files, Config: config } = response;
+    return {
+      createdAt,
+      layers: files?.Layers ?? [],
+      architecture: response.Architecture ?? '',
+      digests: response.RepoDigests ?? [],
+      environment: config?.Env ?? [],
+    };
   }
 
   /** Throws unless the registry has the image. Nothing is downloaded. */
@@ -86,10 +90,12 @@ export class ImageClient {
     const { Swarm: swarm } = (await this.#docker.get('/info')) as InfoResponse;
     const used =
       swarm?.ControlAvailable === true
-        ? ((await this.#docker.get('/services', { query })) as readonly ServiceResponse[]).map(
-            ({ Spec: spec }) => spec.TaskTemplate.ContainerSpec,
-          )
-        : ((await this.#docker.get('/containers/json', { query })) as readonly ImageUser[]);
+        ? (
+            (await this.#docker.get('/services', {
+              query,
+            })) as readonly ServiceResponse<ServiceSpec>[]
+          ).map(({ Spec: spec }) => spec.TaskTemplate.ContainerSpec)
+        : ((await this.#docker.get('/containers/json', { query })) as readonly ContainerResponse[]);
     return used.some(({ Image }) => withDefaultImageTag(Image) === withDefaultImageTag(name));
   }
 
@@ -218,22 +224,4 @@ interface ImageResponse {
   readonly RepoDigests?: readonly string[] | null;
   readonly RootFS?: { readonly Layers?: readonly string[] };
   readonly Config?: { readonly Env?: readonly string[] | null } | null;
-}
-
-interface InfoResponse {
-  readonly Swarm?: { readonly NodeID?: string; readonly ControlAvailable?: boolean };
-}
-
-interface ImageUser {
-  readonly Image: string;
-}
-
-interface ServiceResponse {
-  readonly Spec: { readonly TaskTemplate: { readonly ContainerSpec: ImageUser } };
-}
-
-interface NodeResponse {
-  readonly ID: string;
-  /** The entry of a failed `docker swarm join` has no host name. */
-  readonly Description: { readonly Hostname?: string };
 }

@@ -1,5 +1,5 @@
 /** Inspects, creates and updates the operator's service, network and root key. */
-import { hasErrorCode, OperatingError } from '../../core/base/errors';
+import { OperatingError, nullOnErrorCode } from '../../core/base/errors';
 import { isLocalImage, withDefaultImageTag } from '../../core/swarm/services/image-name';
 import { type ResolvedImage } from '../../core/swarm/installation/options';
 import {
@@ -26,6 +26,13 @@ import { protectRecords } from './record-guard';
 import { REGISTRY_TIMEOUT_MS } from './images';
 import { readControlNetwork } from './networks';
 import { ensureRootKey, findRootKeyFingerprint, importRootKey } from './root-key';
+import {
+  type NodeResponse,
+  type SecretResponse,
+  type ServiceResponse,
+  type TaskResponse,
+  type ContainerResponse,
+} from './responses';
 
 /**
  * The timeout for creating or updating the operator service. It matches the timeout for cluster
@@ -51,14 +58,10 @@ export class InstallationClient {
    */
   async service(): Promise<OperatorServiceState | null> {
     await requireSwarmManager(this.#docker);
-    try {
-      return parseService(
-        (await this.#docker.get(`/services/${OPERATOR_SERVICE}`)) as ServiceResponse,
-      );
-    } catch (error) {
-      if (hasErrorCode(error, 'NotFound')) return null;
-      throw error;
-    }
+    const found = await this.#docker
+      .get(`/services/${OPERATOR_SERVICE}`)
+      .catch(nullOnErrorCode('NotFound'));
+    return found === null ? null : parseService(found as ServiceResponse<ServiceSpec>);
   }
 
   async secrets(): Promise<SecretIdsByName> {
@@ -106,7 +109,9 @@ export class InstallationClient {
   /** Returns the images used by the services of all clusters. */
   async serverImages(): Promise<readonly string[]> {
     const query = { filters: { label: [CLUSTER_LABEL] } };
-    const all = (await this.#docker.get('/services', { query })) as readonly ServiceResponse[];
+    const all = (await this.#docker.get('/services', {
+      query,
+    })) as readonly ServiceResponse<ServiceSpec>[];
     return all.map(({ Spec: spec }) => spec.TaskTemplate.ContainerSpec.Image);
   }
 
@@ -126,7 +131,9 @@ export class InstallationClient {
    */
   async removeUnusedRegistrySecrets(): Promise<void> {
     const path = `/services/${OPERATOR_SERVICE}`;
-    const { Spec: spec, PreviousSpec: before } = (await this.#docker.get(path)) as ServiceResponse;
+    const { Spec: spec, PreviousSpec: before } = (await this.#docker.get(
+      path,
+    )) as ServiceResponse<ServiceSpec>;
     const specs = before == null ? [spec] : [spec, before];
     for (const id of findUnusedRegistrySecrets(await this.secrets(), specs)) {
       await this.#docker.delete(`/secrets/${id}`);
@@ -143,11 +150,8 @@ export class InstallationClient {
       requireSameMtu(mtu, network.mtu ?? DEFAULT_MTU);
       return;
     }
-    try {
-      await this.#docker.post('/networks/create', { body: controlNetworkSpec(mtu) });
-    } catch (error) {
-      if (!hasErrorCode(error, 'AlreadyExists')) throw error;
-    }
+    const body = controlNetworkSpec(mtu);
+    await this.#docker.post('/networks/create', { body }).catch(nullOnErrorCode('AlreadyExists'));
   }
 
   async create(spec: ServiceSpec, registryAuth: string | null): Promise<void> {
@@ -208,17 +212,12 @@ export class InstallationClient {
   async isOutdated(name: string): Promise<boolean> {
     const label = [`com.docker.swarm.service.name=${OPERATOR_SERVICE}`];
     const query = { filters: { label, status: ['running'] } };
-    const [container] = (await this.#docker.get('/containers/json', { query })) as {
-      ImageID: string;
-    }[];
+    const [container] = (await this.#docker.get('/containers/json', {
+      query,
+    })) as ContainerResponse[];
     if (container === undefined) return false;
-    try {
-      const image = (await this.#docker.get(`/images/${name}/json`)) as { Id: string };
-      return image.Id !== container.ImageID;
-    } catch (error) {
-      if (hasErrorCode(error, 'NotFound')) return false;
-      throw error;
-    }
+    const image = await this.#docker.get(`/images/${name}/json`).catch(nullOnErrorCode('NotFound'));
+    return image !== null && (image as { Id: string }).Id !== container.ImageID;
   }
 }
 
@@ -228,31 +227,6 @@ export class InstallationClient {
  * The `DesiredState` values of active tasks. A `ready` task is waiting for its predecessor to stop.
  */
 const ACTIVE_DESIRED_STATES: readonly string[] = ['running', 'ready'];
-
-interface ServiceResponse {
-  readonly ID: string;
-  readonly Version: { readonly Index: number };
-  readonly Spec: ServiceSpec;
-  readonly PreviousSpec?: ServiceSpec | null;
-  readonly UpdateStatus?: { readonly State?: string; readonly Message?: string } | null;
-}
-
-interface SecretResponse {
-  readonly ID: string;
-  readonly Spec: { readonly Name: string };
-}
-
-interface TaskResponse {
-  readonly ID: string;
-  readonly NodeID?: string;
-  readonly DesiredState: string;
-  readonly Status: { readonly State: string; readonly Err?: string };
-}
-
-interface NodeResponse {
-  readonly ID: string;
-  readonly Description: { readonly Hostname: string };
-}
 
 interface DistributionResponse {
   readonly Descriptor: { readonly digest: string };
@@ -270,7 +244,7 @@ function parseService({
   Version,
   Spec: spec,
   UpdateStatus: status,
-}: ServiceResponse): OperatorServiceState {
+}: ServiceResponse<ServiceSpec>): OperatorServiceState {
   // An empty state means that no update has started.
   const update =
     status?.State === undefined || status.State === ''

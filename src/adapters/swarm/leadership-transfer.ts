@@ -8,16 +8,7 @@ import {
 } from '../../core/availability/failover/swarm-lead';
 import { retryEvery } from '../retry';
 import { type Docker } from './docker';
-
-interface NodeResponse {
-  readonly ID: string;
-  readonly Version: { readonly Index: number };
-  readonly Spec: {
-    readonly Role: 'manager' | 'worker';
-    readonly Labels?: Readonly<Record<string, string>>;
-  };
-  readonly ManagerStatus?: { readonly Leader?: boolean; readonly Reachability?: string };
-}
+import { type NodeResponse } from './responses';
 
 const RETRY_MS = 200;
 /**

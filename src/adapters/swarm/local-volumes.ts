@@ -1,17 +1,13 @@
 /** Removes a volume from the Docker daemon of its node. */
 import pRetry from 'p-retry';
-import { hasErrorCode } from '../../core/base/errors';
+import { nullOnErrorCode } from '../../core/base/errors';
 import { CLUSTER_LABEL, isVolumeOfCluster } from '../../core/base/names';
 import { type Docker } from './docker';
+import { type ContainerResponse } from './responses';
 
 const ATTEMPTS_MAX = 30;
 const RETRY_AFTER_MS = 1_000;
 const TASK_LABEL = 'com.docker.swarm.task.id';
-
-interface ListedContainer {
-  readonly Id: string;
-  readonly Labels: Readonly<Record<string, string>>;
-}
 
 /** Removal is retried because a volume can remain in use briefly after its container is removed. */
 export async function removeLocalVolume(
@@ -37,16 +33,12 @@ async function removeStoppedTaskContainers(docker: Docker, volume: string): Prom
     label: [TASK_LABEL, CLUSTER_LABEL],
   };
   const listed = await docker.get('/containers/json', { query: { all: true, filters } });
-  for (const { Id: id, Labels: labels } of listed as readonly ListedContainer[]) {
+  for (const { Id: id, Labels: labels } of listed as readonly ContainerResponse[]) {
     if (!isVolumeOfCluster(volume, labels[CLUSTER_LABEL] ?? '')) continue;
     await deleteIfPresent(docker, `/containers/${id}`);
   }
 }
 
 export async function deleteIfPresent(docker: Docker, path: string): Promise<void> {
-  try {
-    await docker.delete(path);
-  } catch (error) {
-    if (!hasErrorCode(error, 'NotFound')) throw error;
-  }
+  await docker.delete(path).catch(nullOnErrorCode('NotFound'));
 }

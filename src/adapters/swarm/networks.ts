@@ -2,11 +2,7 @@
 import { NETWORK_MTU_OPTION } from '../../core/swarm/installation/initial-service';
 import { CONTROL_NETWORK } from '../../core/base/names';
 import { type Docker } from './docker';
-
-interface NetworkResponse {
-  readonly Name: string;
-  readonly Options?: Readonly<Record<string, string>> | null;
-}
+import { type NetworkResponse } from './responses';
 
 /** Returns null if the network does not exist. `mtu` is null if Docker's default applies. */
 export async function readControlNetwork(

@@ -1,5 +1,5 @@
 /** Reads the Swarm state relevant to one cluster or to all clusters. */
-import { hasErrorCode } from '../../core/base/errors';
+import { nullOnErrorCode } from '../../core/base/errors';
 import { CLUSTER_LABEL, OPERATOR_SERVICE } from '../../core/base/names';
 import {
   type ObservedImageCheck,
@@ -17,6 +17,14 @@ import { type SwarmSnapshotLookup } from './batched-observer';
 import { JOINS_NETWORKS_LABEL } from '../../core/swarm/services/joined-networks';
 import { readServiceImage } from '../../core/swarm/services/image';
 import { IMAGE_CHECK_LABEL } from '../../core/swarm/services/image-checks';
+import { groupBy } from '../../core/base/group-by';
+import {
+  type NodeResponse,
+  type NetworkResponse,
+  type SecretResponse,
+  type ServiceResponse,
+  type TaskResponse,
+} from './responses';
 
 export async function observeSwarm(
   docker: Docker,
@@ -54,19 +62,6 @@ export async function observeAllClusters(
   return (cluster) => known.get(cluster) ?? unknown;
 }
 
-function groupBy<T>(
-  items: readonly T[],
-  keyOf: (item: T) => string,
-): ReadonlyMap<string, readonly T[]> {
-  const groups = new Map<string, T[]>();
-  for (const item of items) {
-    const group = groups.get(keyOf(item));
-    if (group === undefined) groups.set(keyOf(item), [item]);
-    else group.push(item);
-  }
-  return groups;
-}
-
 /** The results of querying Docker for the objects that have a cluster label. */
 interface SwarmResponses extends Pick<ObservedSwarm, 'seenAtMs' | 'nodes' | 'networks'> {
   readonly services: readonly ServiceResponse[];
@@ -89,9 +84,9 @@ async function querySwarm(
   const seenAtMs = nowMs();
   const query = { filters: { label: [label] } };
   const [nodes, services, networks, secrets, tasks, operatorNodes] = await Promise.all([
-    docker.get('/nodes') as Promise<DockerNodeResponse[]>,
+    docker.get('/nodes') as Promise<NodeResponse[]>,
     docker.get('/services', { query }) as Promise<ServiceResponse[]>,
-    docker.get('/networks') as Promise<DockerNetworkResponse[]>,
+    docker.get('/networks') as Promise<NetworkResponse[]>,
     docker.get('/secrets', { query }) as Promise<SecretResponse[]>,
     docker.get('/tasks', { query }) as Promise<TaskResponse[]>,
     listOperatorNodes(docker),
@@ -111,25 +106,21 @@ async function querySwarm(
 }
 
 /** A failed `docker swarm join` leaves an entry, which matters only if it is a member of Raft. */
-const hasJoined = ({ Description, ManagerStatus }: DockerNodeResponse): boolean =>
+const hasJoined = ({ Description, ManagerStatus }: NodeResponse): boolean =>
   Description.Hostname !== undefined || ManagerStatus != null;
 
 /** Returns the IDs of the nodes that run an operator, or null if the operators have no service. */
 async function listOperatorNodes(docker: Docker): Promise<readonly string[] | null> {
   const query = { filters: { service: [OPERATOR_SERVICE], 'desired-state': ['running'] } };
-  try {
-    const tasks = (await docker.get('/tasks', { query })) as TaskResponse[];
-    return tasks
-      .filter(({ Status }) => Status.State === 'running')
-      .flatMap(({ NodeID }) => NodeID ?? []);
-  } catch (error) {
-    if (hasErrorCode(error, 'NotFound')) return null;
-    throw error;
-  }
+  const tasks = await docker.get('/tasks', { query }).catch(nullOnErrorCode('NotFound'));
+  if (tasks === null) return null;
+  return (tasks as TaskResponse[])
+    .filter(({ Status }) => Status.State === 'running')
+    .flatMap(({ NodeID }) => NodeID ?? []);
 }
 
 function findManagerFaults(
-  { ID, Spec, ManagerStatus }: DockerNodeResponse,
+  { ID, Spec, ManagerStatus }: NodeResponse,
   operatorNodes: readonly string[] | null,
 ): Pick<ObservedNode, 'isOutOfRaft' | 'lacksOperator'> {
   if (Spec.Role !== 'manager') return {};
@@ -145,7 +136,7 @@ const joinsNetworks = ({ Spec: spec }: ServiceResponse): boolean =>
 async function listNetworkNames(docker: Docker): Promise<readonly ObservedNetworkNames[]> {
   const services = (await docker.get('/services')) as ServiceResponse[];
   return services.flatMap(({ Spec: { Name: service, TaskTemplate, Networks } }) =>
-    [...(TaskTemplate?.Networks ?? []), ...(Networks ?? [])].map(({ Target, Aliases }) => ({
+    [...(TaskTemplate.Networks ?? []), ...(Networks ?? [])].map(({ Target, Aliases }) => ({
       service,
       network: Target,
       names: [service, ...(Aliases ?? [])],
@@ -179,11 +170,9 @@ function parseImageCheck(
   if (nodeId === undefined) return null;
   const service = parseService(response);
   const tasks = listServiceTasks(all, response);
-  const { TaskTemplate: template } = service.spec as {
-    TaskTemplate?: { ContainerSpec?: { Args?: string[] } };
-  };
+
   return {
-    files: template?.ContainerSpec?.Args ?? [],
+    files: response.Spec.TaskTemplate.ContainerSpec?.Args ?? [],
     id: service.id,
     name: service.name,
     nodeId,
@@ -193,72 +182,12 @@ function parseImageCheck(
   };
 }
 
-// ── response fields used here (Docker API v1.41) ─────────────────────────────────────────────
-
-export interface DockerNodeResponse {
-  readonly ID: string;
-  readonly Spec: {
-    readonly Labels?: Record<string, string> | null;
-    readonly Availability: string;
-    readonly Role: string;
-  };
-  /** A node has no host name until it has reported to a manager. */
-  readonly Description: { readonly Hostname?: string };
-  readonly Status: { readonly State: string; readonly Addr?: string };
-  readonly ManagerStatus?: {
-    readonly Addr?: string;
-    readonly Leader?: boolean;
-    readonly Reachability?: string;
-  } | null;
-}
-
-interface ServiceResponse {
-  readonly ID: string;
-  readonly Version: { readonly Index: number };
-  readonly UpdatedAt: string;
-  /** Older clients put `Networks` directly in the spec. */
-  readonly Spec: LabelledSpec & Attachments & { readonly TaskTemplate?: Attachments };
-}
-
-interface Attachments {
-  readonly Networks?:
-    readonly { readonly Target: string; readonly Aliases?: readonly string[] | null }[] | null;
-}
-
-export interface DockerNetworkResponse {
-  readonly Id: string;
-  readonly Name: string;
-  readonly Driver: string;
-  readonly Labels?: Readonly<Record<string, string>> | null;
-  readonly Options?: Readonly<Record<string, string>> | null;
-  readonly IPAM?: { readonly Config?: readonly { readonly Subnet?: string }[] | null } | null;
-}
-
-interface SecretResponse {
-  readonly ID: string;
-  readonly Spec: LabelledSpec;
-}
-
-interface LabelledSpec {
-  readonly Name: string;
-  readonly Labels?: Readonly<Record<string, string>> | null;
-}
-
-interface TaskResponse {
-  readonly ID: string;
-  readonly ServiceID: string;
-  readonly NodeID?: string;
-  readonly CreatedAt: string;
-  readonly DesiredState: string;
-  readonly Status: { readonly State: string; readonly Err?: string };
-}
-
 // ── conversion to pgswarm types ──────────────────────────────────────────────────────────────
 
 const byName = (a: { readonly name: string }, b: { readonly name: string }): number =>
   a.name.localeCompare(b.name);
 
-export function parseDockerNode(node: DockerNodeResponse): ObservedNode {
+export function parseDockerNode(node: NodeResponse): ObservedNode {
   return {
     id: node.ID,
     hostname: node.Description.Hostname ?? node.ID,
@@ -278,7 +207,7 @@ export function parseDockerNode(node: DockerNodeResponse): ObservedNode {
 function nodeAddress({
   Status: { Addr: address = '' },
   ManagerStatus: manager,
-}: DockerNodeResponse): string {
+}: NodeResponse): string {
   if (address !== '' && address !== '0.0.0.0') return address;
   return (manager?.Addr ?? '').replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1');
 }
@@ -287,7 +216,7 @@ function parseService({ ID: id, Version: version, Spec: spec }: ServiceResponse)
   return { id, name: spec.Name, version: version.Index, spec };
 }
 
-export function parseDockerNetwork(network: DockerNetworkResponse): ObservedNetwork {
+export function parseDockerNetwork(network: NetworkResponse): ObservedNetwork {
   const configs = network.IPAM?.Config ?? [];
   return {
     id: network.Id,

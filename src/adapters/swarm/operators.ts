@@ -2,24 +2,14 @@
 import { CONTROL_NETWORK, OPERATOR_SERVICE } from '../../core/base/names';
 import { type OperatorPeer } from '../../core/availability/overlay/links';
 import { type Docker } from './docker';
-import { type DockerNodeResponse } from './observe';
-
-interface OperatorTask {
-  readonly NodeID?: string;
-  readonly Status: { readonly State: string };
-  readonly NetworksAttachments?: readonly {
-    readonly Network: { readonly Spec: { readonly Name: string } };
-    /** In CIDR notation. */
-    readonly Addresses?: readonly string[];
-  }[];
-}
+import { type NodeResponse, type TaskResponse } from './responses';
 
 /** Omits nodes that Swarm cannot reach. Raft usually notices that before the node is marked down. */
 export async function listRunningOperators(docker: Docker): Promise<readonly OperatorPeer[]> {
   const query = { filters: { service: [OPERATOR_SERVICE], 'desired-state': ['running'] } };
   const [nodes, tasks] = await Promise.all([
-    docker.get('/nodes') as Promise<readonly DockerNodeResponse[]>,
-    docker.get('/tasks', { query }) as Promise<readonly OperatorTask[]>,
+    docker.get('/nodes') as Promise<readonly NodeResponse[]>,
+    docker.get('/tasks', { query }) as Promise<readonly TaskResponse[]>,
   ]);
   return tasks.flatMap(({ NodeID: id, Status: status, NetworksAttachments: networks = [] }) => {
     const node = nodes.find(({ ID }) => ID === id);

@@ -4,18 +4,7 @@ import { CLUSTER_LABEL, RECORD_GUARD_SERVICE } from '../../core/base/names';
 import { type StoredRecord } from '../../core/model/ports';
 import { CLUSTER_UID_LABEL } from '../../core/swarm/services/desired';
 import { type Docker } from './docker';
-
-interface ServiceResponse {
-  readonly ID: string;
-  readonly Version: { readonly Index: number };
-  readonly Spec: {
-    readonly Name: string;
-    readonly Labels?: Readonly<Record<string, string>>;
-    readonly TaskTemplate: {
-      readonly ContainerSpec?: { readonly Configs?: readonly { readonly ConfigID: string }[] };
-    };
-  };
-}
+import { type ServiceResponse } from './responses';
 
 const listServices = async (docker: Docker, filters: object): Promise<readonly ServiceResponse[]> =>
   (await docker.get('/services', { query: { filters } })) as readonly ServiceResponse[];
@@ -62,9 +51,9 @@ export async function protectRecords(
 export async function listDeployedClusters(docker: Docker): Promise<ReadonlyMap<string, string>> {
   const services = await listServices(docker, { label: [CLUSTER_LABEL, CLUSTER_UID_LABEL] });
   return new Map(
-    services.map(({ Spec: { Labels = {} } }) => [
-      Labels[CLUSTER_LABEL] ?? '',
-      Labels[CLUSTER_UID_LABEL] ?? '',
+    services.map(({ Spec: { Labels } }) => [
+      Labels?.[CLUSTER_LABEL] ?? '',
+      Labels?.[CLUSTER_UID_LABEL] ?? '',
     ]),
   );
 }

@@ -11,7 +11,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
-import { hasErrorCode, OperatingError } from '../../core/base/errors';
+import { hasErrorCode, OperatingError, nullOnErrorCode } from '../../core/base/errors';
 import {
   findNextRootKeySecret,
   findRootKeySecret,
@@ -24,6 +24,7 @@ import { NEXT_ROOT_KEY_SECRET, ROOT_KEY_SECRET } from '../../core/base/names';
 import { fingerprint } from '../keys';
 import { retryOnConflict } from '../retry';
 import { type Docker } from './docker';
+import { type SecretResponse, type ServiceResponse } from './responses';
 
 const KEY_BYTES = 32;
 
@@ -101,24 +102,14 @@ export async function findOperatorImage(
   docker: Docker,
   containerId: string = hostname(),
 ): Promise<string | null> {
-  try {
-    const service = await readService(docker, await ownService(docker, containerId));
-    return service.Spec.TaskTemplate.ContainerSpec.Image;
-  } catch (error) {
-    if (hasErrorCode(error, 'NotFound') || hasErrorCode(error, 'NotInService')) return null;
-    throw error;
-  }
+  const service = await ownService(docker, containerId)
+    .then((name) => readService(docker, name))
+    .catch(nullOnErrorCode('NotFound', 'NotInService'));
+  return service?.Spec.TaskTemplate.ContainerSpec.Image ?? null;
 }
 
-interface ServiceResponse {
-  readonly ID: string;
-  readonly Version: { readonly Index: number };
-  readonly Spec: ServiceSpec;
-  readonly UpdateStatus?: { readonly State?: string } | null;
-}
-
-const readService = async (docker: Docker, name: string): Promise<ServiceResponse> =>
-  (await docker.get(`/services/${name}`)) as ServiceResponse;
+const readService = async (docker: Docker, name: string): Promise<ServiceResponse<ServiceSpec>> =>
+  (await docker.get(`/services/${name}`)) as ServiceResponse<ServiceSpec>;
 
 /**
  * Returns the name of the Swarm service that this container belongs to, read from the container's
@@ -198,10 +189,7 @@ interface SecretInfo {
 
 async function findSecret(docker: Docker, wanted: string): Promise<SecretInfo | null> {
   const query = { filters: { name: [wanted] } };
-  const found = (await docker.get('/secrets', { query })) as {
-    ID: string;
-    Spec: { Name: string; Labels?: Readonly<Record<string, string>> | null };
-  }[];
+  const found = (await docker.get('/secrets', { query })) as SecretResponse[];
   // Look for an exact match, because Docker's name filter also matches prefixes.
   const secret = found.find(({ Spec: { Name: name } }) => name === wanted);
   if (secret === undefined) return null;

@@ -11,6 +11,7 @@ import { errorMessage, OperatingError } from '../../core/base/errors';
 import { type SwarmStep } from '../../core/model/steps';
 import { type Docker } from './docker';
 import { deleteIfPresent } from './local-volumes';
+import { type TaskResponse } from './responses';
 
 type RemoveVolumes = Extract<SwarmStep, { kind: 'remove-volumes' }>;
 
@@ -72,16 +73,12 @@ function jobSpec(name: string, image: string, { nodeId, volumes }: RemoveVolumes
   };
 }
 
-interface JobTask {
-  readonly Status: { readonly State: string; readonly Err?: string };
-}
-
 async function waitForJob(docker: Docker, service: string, step: RemoveVolumes): Promise<void> {
   const query = { filters: { service: [service] } };
   let state = 'new';
   for (let waitedMs = 0; waitedMs < JOB_TIMEOUT_MS; waitedMs += POLL_INTERVAL_MS) {
     await pause(POLL_INTERVAL_MS);
-    const [task] = (await docker.get('/tasks', { query })) as JobTask[];
+    const [task] = (await docker.get('/tasks', { query })) as TaskResponse[];
     state = task?.Status.State ?? state;
     if (state === 'complete') return;
     if (state === 'failed' || state === 'rejected') {

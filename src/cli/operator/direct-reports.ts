@@ -10,12 +10,7 @@ import { errorMessage } from '../../core/base/errors';
 import { getJson } from './client';
 import { type DockerExec } from './docker-exec';
 import { decodeReport } from '../../adapters/control/codec';
-
-interface ContainerResponse {
-  readonly NetworkSettings: {
-    readonly Networks: Readonly<Record<string, { readonly NetworkID: string }>>;
-  };
-}
+import { type ContainerResponse } from '../../adapters/swarm/responses';
 
 interface VerboseNetworkResponse {
   readonly Services?: Readonly<

@@ -3,7 +3,7 @@
  * Docker context.
  */
 import { performance } from 'node:perf_hooks';
-import { hasErrorCode, OperatingError } from '../../core/base/errors';
+import { hasErrorCode, OperatingError, nullOnErrorCode } from '../../core/base/errors';
 import { CLUSTER_LABEL, OPERATOR_SERVICE } from '../../core/base/names';
 import { listAttachedServices } from '../../adapters/swarm/attached-services';
 import { Docker } from '../../adapters/swarm/docker';
@@ -14,6 +14,7 @@ import { InstallationClient } from '../../adapters/swarm/installation';
 import { observeSwarm } from '../../adapters/swarm/observe';
 import { listDeployedClusters } from '../../adapters/swarm/record-guard';
 import { createSwarmStore } from '../../adapters/swarm/store';
+import { type ServiceResponse } from '../../adapters/swarm/responses';
 import { collectDirectReports } from './direct-reports';
 import { DockerExec } from './docker-exec';
 import { createOperatorClient } from './client';
@@ -83,15 +84,10 @@ async function createSecret(docker: Docker, name: string, value: string): Promis
 }
 
 async function imageOfOperator(docker: Docker): Promise<string | null> {
-  try {
-    const service = (await docker.get(`/services/${OPERATOR_SERVICE}`)) as {
-      Spec: { TaskTemplate: { ContainerSpec: { Image: string } } };
-    };
-    return service.Spec.TaskTemplate.ContainerSpec.Image;
-  } catch (error) {
-    if (hasErrorCode(error, 'NotFound')) return null;
-    throw error;
-  }
+  const service = await docker
+    .get(`/services/${OPERATOR_SERVICE}`)
+    .catch(nullOnErrorCode('NotFound'));
+  return (service as ServiceResponse | null)?.Spec.TaskTemplate.ContainerSpec?.Image ?? null;
 }
 
 function serviceLog(

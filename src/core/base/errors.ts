@@ -35,6 +35,14 @@ export const hasErrorCode = (error: unknown, ...codes: readonly Reason[]): boole
 export const hasErrorKind = (error: unknown, ...kinds: readonly ErrorKind[]): boolean =>
   error instanceof OperatingError && kinds.includes(error.kind);
 
+/** A rejection handler that returns null for an `OperatingError` with one of these codes. */
+export const nullOnErrorCode =
+  (...codes: readonly Reason[]) =>
+  (error: unknown): null => {
+    if (hasErrorCode(error, ...codes)) return null;
+    throw error;
+  };
+
 /** Returns the message of a thrown value, which need not be an `Error`. */
 export function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);

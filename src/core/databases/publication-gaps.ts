@@ -4,6 +4,7 @@
  * catalog row that still has its OID has existed all along, so the subscriber records those OIDs.
  */
 import { formatNameList, MAX_LISTED_NAMES } from '../postgres/contents';
+import { groupBy } from '../base/group-by';
 import { quoteSqlIdentifier, quoteSqlLiteral } from './declared';
 import { formatTableName, type PublicationMembership, type TableName } from './publications';
 import {
@@ -88,12 +89,6 @@ const toEvidence = ({ publication, relation, via, entry }: PublicationMembership
 const continues = (old: Evidence, current: Evidence): boolean =>
   old.publication === current.publication &&
   (old.entry === current.entry || old.via !== current.via);
-
-function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): ReadonlyMap<string, T[]> {
-  const groups = new Map<string, T[]>();
-  for (const item of items) groups.set(keyOf(item), [...(groups.get(keyOf(item)) ?? []), item]);
-  return groups;
-}
 
 function describeGaps({ name, database }: SubscribedTables, gaps: readonly string[]): string {
   const subject = `SUBSCRIPTION ${quoteSqlIdentifier(name)}`;

@@ -1,7 +1,8 @@
 /** Passes every combination of three kinds of Docker node entries through the Swarm adapter. */
 import { expect } from 'chai';
 import { Docker } from '../../../src/adapters/swarm/docker';
-import { observeSwarm, type DockerNodeResponse } from '../../../src/adapters/swarm/observe';
+import { observeSwarm } from '../../../src/adapters/swarm/observe';
+import { type NodeResponse } from '../../../src/adapters/swarm/responses';
 import { buildClusterView } from '../../../src/core/reconcile/build-view';
 import { describeUnavailableFailover } from '../../../src/core/availability/failover/readiness';
 import { type ObservedNode } from '../../../src/core/model/observation';
@@ -20,7 +21,7 @@ const KINDS = {
     Status: { State: 'unknown' },
     ManagerStatus: { Reachability: 'unreachable' },
   },
-} satisfies Record<string, Partial<DockerNodeResponse>>;
+} satisfies Record<string, Partial<NodeResponse>>;
 type Kind = keyof typeof KINDS;
 
 const ALL = Object.keys(KINDS) as Kind[];
