@@ -64,19 +64,28 @@ export function createClearableTimeoutSignal(
   return { signal: limit.signal, clear };
 }
 
+/** Returns the result of `answer`, or `fallback` on timeout. The work itself is not cancelled. */
+export function resultWithin<T, Fallback>(
+  milliseconds: number,
+  answer: Promise<T>,
+  fallback: Fallback,
+): Promise<T | Fallback> {
+  let timer: NodeJS.Timeout | undefined;
+  const timeout = new Promise<Fallback>((resolve) => {
+    timer = setTimeout(() => runAfterPendingIo(() => resolve(fallback)), milliseconds);
+  });
+  return Promise.race([answer, timeout]).finally(() => clearTimeout(timer));
+}
+
+const TIMED_OUT = Symbol('timed out');
+
 /** Waits for a promise. On timeout, rejects with the error that the callback returns. */
 export async function awaitWithTimeout<T>(
   milliseconds: number,
   answer: Promise<T>,
   onTimeout: () => Error,
 ): Promise<T> {
-  let timer: NodeJS.Timeout | undefined;
-  const timeout = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => runAfterPendingIo(() => reject(onTimeout())), milliseconds);
-  });
-  try {
-    return await Promise.race([answer, timeout]);
-  } finally {
-    clearTimeout(timer);
-  }
+  const result = await resultWithin(milliseconds, answer, TIMED_OUT);
+  if (result === TIMED_OUT) throw onTimeout();
+  return result;
 }

@@ -25,6 +25,7 @@ import { type OperationKind } from '../core/model/types/operations';
 import { findCancellation } from '../core/reconcile/transitions/cancellation';
 import { type Reason } from '../core/base/reasons';
 import { formatCount } from '../core/base/plural';
+import { pauseOrFail } from './pause';
 
 export interface ClusterWaitOptions {
   readonly cluster: string;
@@ -83,9 +84,7 @@ export async function waitForCluster(
       const text = `Timed out after ${goal.seconds} s waiting for ${goal.goalDescription}: ${sentence}`;
       throw createCommandError('NotReachedInTime', text);
     }
-    if (!(await ports.clock.pause(POLL_INTERVAL_MS))) {
-      throw createCommandError('Interrupted', 'Interrupted');
-    }
+    await pauseOrFail(ports, POLL_INTERVAL_MS, 'Interrupted');
   }
 }
 

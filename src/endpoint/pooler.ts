@@ -31,6 +31,7 @@ import { hasServerConnection, summarizePools } from '../core/swarm/endpoint/pool
 import { type EndpointNeighbors } from '../core/swarm/endpoint/status';
 import { type EndpointLoad } from '../core/model/types/endpoint';
 import { errorMessage, OperatingError } from '../core/base/errors';
+import { resultWithin } from '../adapters/timeout';
 import { LookupFailures } from './lookup-failures';
 import { PoolLimits } from './pool-limits';
 import { PoolerConfig, writeInitialConfig } from './pooler-config';
@@ -263,11 +264,8 @@ export class Pooler implements EndpointProgram {
    */
   async end(): Promise<void> {
     this.#child.kill('SIGINT');
-    const isGone = await Promise.race([
-      this.exited.then(() => true),
-      sleep(SHUTDOWN_GRACE_MS, false, { ref: false }),
-    ]);
-    if (!isGone) this.#child.kill('SIGQUIT');
+    if ((await resultWithin(SHUTDOWN_GRACE_MS, this.exited, null)) === null)
+      {this.#child.kill('SIGQUIT');}
     await this.exited;
   }
 

@@ -11,6 +11,7 @@ import { stripFormatVersion, withFormatVersion } from '../core/base/format-versi
 import { historyEntryKey, type HistoryEntry } from '../core/reconcile/history';
 import { type Log } from '../adapters/log';
 import { awaitWithTimeout } from '../adapters/timeout';
+import { fallbackIfNotFound } from '../adapters/files/missing';
 
 export interface EventJournal {
   /** Appends entries in the background, skipping duplicates. */
@@ -156,7 +157,8 @@ export class FileEventJournal implements EventJournal {
 
   async #rotate(cluster: string): Promise<void> {
     const file = this.#file(cluster);
-    if ((await fileSize(file)) >= MAX_FILE_BYTES) await rename(file, `${file}.1`);
+    const { size } = await stat(file).catch(fallbackIfNotFound({ size: 0 }));
+    if (size >= MAX_FILE_BYTES) await rename(file, `${file}.1`);
   }
 
   #logError(message: string): void {
@@ -177,24 +179,9 @@ export class FileEventJournal implements EventJournal {
 
 const NOTHING: Promise<readonly HistoryEntry[]> = Promise.resolve([]);
 
-async function fileSize(file: string): Promise<number> {
-  try {
-    return (await stat(file)).size;
-  } catch (error) {
-    if (isMissing(error)) return 0;
-    throw error;
-  }
-}
-
 /** Reads a journal file, skipping truncated lines and lines in a newer format. */
 async function readEntries(file: string): Promise<readonly HistoryEntry[]> {
-  let text: string;
-  try {
-    text = await readFile(file, 'utf8');
-  } catch (error) {
-    if (isMissing(error)) return [];
-    throw error;
-  }
+  const text = await readFile(file, 'utf8').catch(fallbackIfNotFound(''));
   return text.split('\n').flatMap((line) => {
     try {
       return line === '' ? [] : [stripFormatVersion(JSON.parse(line) as HistoryEntry, file)];
@@ -204,5 +191,3 @@ async function readEntries(file: string): Promise<readonly HistoryEntry[]> {
     }
   });
 }
-
-const isMissing = (error: unknown): boolean => (error as NodeJS.ErrnoException).code === 'ENOENT';

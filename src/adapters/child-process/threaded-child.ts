@@ -3,7 +3,6 @@
  * is needed.
  */
 import { EventEmitter } from 'node:events';
-import { extname, join } from 'node:path';
 import { Readable, Writable } from 'node:stream';
 import { MessageChannel, Worker, type MessagePort } from 'node:worker_threads';
 import {
@@ -14,13 +13,7 @@ import {
   type OutputStreamName,
   type SpawnRequest,
 } from './child';
-
-const PROGRAM = join(__dirname, `spawn-thread${extname(__filename)}`);
-/**
- * Whether the worker thread needs its own TypeScript loader. This is the case when running from
- * source with no loader to inherit.
- */
-const NEEDS_LOADER = PROGRAM.endsWith('.ts') && process.execArgv.length === 0;
+import { locateOwnProgram } from './own-program';
 
 let thread: Worker | null = null;
 
@@ -29,10 +22,8 @@ let thread: Worker | null = null;
  * the process.
  */
 function getThread(): Worker {
-  thread ??= new Worker(
-    PROGRAM,
-    NEEDS_LOADER ? { execArgv: ['--require', 'ts-node/register/transpile-only'] } : {},
-  );
+  const { path, execArgv } = locateOwnProgram(__dirname, 'spawn-thread');
+  thread ??= new Worker(path, { execArgv });
   thread.unref();
   return thread;
 }

@@ -13,7 +13,7 @@ import {
   type NotLeaderResponse,
   type Report,
 } from '../../core/model/protocol';
-import { runAfterPendingIo } from '../timeout';
+import { resultWithin } from '../timeout';
 import {
   OperatorDirectory,
   parseHostPort,
@@ -136,10 +136,9 @@ export class ControlClient implements ControlClientPort {
     for (let next = this.#leader; next !== null && !includesEndpoint(tried, next);) {
       tried.push(next);
       const asked = this.#exchange.request(next, request);
-      const found: SignedResponse | 'late' | null = await awaitResponse(
-        asked,
-        this.#timeouts.broadcastDelayMs,
-      );
+      // The error can be discarded, because all operators are then tried, and their errors are reported.
+      const answer: Promise<SignedResponse | null> = asked.catch(() => null);
+      const found = await resultWithin(this.#timeouts.broadcastDelayMs, answer, 'late' as const);
       if (found === 'late') return await this.#requestOthers(request, next, asked);
       if (found?.status === OK) return this.#accept(next, found);
       this.#forget(next);
@@ -233,20 +232,6 @@ async function firstSuccessful(answers: readonly Promise<string>[]): Promise<str
   } catch (error) {
     throw new OperatingError('transient', 'NoLeader', joinErrorMessages(error), error);
   }
-}
-
-/** Returns the response, 'late' on timeout, or null if the request failed. */
-async function awaitResponse(
-  asked: Promise<SignedResponse>,
-  milliseconds: number,
-): Promise<SignedResponse | 'late' | null> {
-  let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<'late'>((resolve) => {
-    timer = setTimeout(() => runAfterPendingIo(() => resolve('late')), milliseconds);
-  });
-  // The error can be discarded here, because the caller then tries all operators and reports an
-  // error if none responds.
-  return await Promise.race([asked.catch(() => null), late]).finally(() => clearTimeout(timer));
 }
 
 function parseLeaderRedirect({ status, body }: SignedResponse): HostPort | null {

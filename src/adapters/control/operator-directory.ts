@@ -1,6 +1,7 @@
 /** Resolves the addresses of all operators. The client finds the leader by contacting them. */
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
+import { resultWithin } from '../timeout';
 import { queryDns, type HostResolver } from './dns';
 
 export interface HostPort {
@@ -53,7 +54,7 @@ export class OperatorDirectory {
 
   async #resolveAddresses({ host, port }: HostPort): Promise<readonly HostPort[]> {
     if (isIP(host) !== 0) return [{ host, port }];
-    const addresses = await emptyOnTimeout(LOOKUP_TIMEOUT_MS, this.#resolve(host));
+    const addresses = await resultWithin(LOOKUP_TIMEOUT_MS, this.#resolve(host), []);
     return addresses.toSorted().map((address) => ({ host: address, port }));
   }
 }
@@ -69,18 +70,6 @@ async function resolveName(host: string): Promise<readonly string[]> {
     const found = await lookup(host, { all: true, family: 4 }).catch(() => []);
     return found.map(({ address }) => address);
   });
-}
-
-/** Returns the result of `work`, or an empty list on timeout. */
-async function emptyOnTimeout(
-  timeoutMs: number,
-  work: Promise<readonly string[]>,
-): Promise<readonly string[]> {
-  let timer: NodeJS.Timeout | undefined;
-  const timeout = new Promise<readonly string[]>((resolve) => {
-    timer = setTimeout(() => resolve([]), timeoutMs);
-  });
-  return Promise.race([work, timeout]).finally(() => clearTimeout(timer));
 }
 
 /** Parses an address of the form `host` or `host:port`. */

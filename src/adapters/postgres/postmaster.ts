@@ -7,6 +7,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { resultWithin } from '../timeout';
 import { type LogEntry } from './log-line';
 import { LogReader } from './log-reader';
 import { killServerProcesses } from './processes';
@@ -131,11 +132,7 @@ export class Postmaster {
 
   /** Waits for the postmaster to exit. Returns false if it is still running after the timeout. */
   async exitsWithin(milliseconds: number): Promise<boolean> {
-    const timer = new AbortController();
-    const late = sleep(milliseconds, false, { signal: timer.signal }).catch(() => false);
-    const hasExited = await Promise.race([this.exited.then(() => true), late]);
-    timer.abort();
-    return hasExited;
+    return (await resultWithin(milliseconds, this.exited, null)) !== null;
   }
 
   /** Kills all server processes. No commit can be acknowledged after this resolves. */

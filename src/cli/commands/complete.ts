@@ -5,6 +5,7 @@
 import { type Command } from 'commander';
 import { specRecordName } from '../../core/base/names';
 import { type SpecRecord } from '../../core/model/spec/spec';
+import { resultWithin } from '../../adapters/timeout';
 import { listClusterNames } from '../cluster';
 import { completeCommandLine, formatCompletion, type CompletionNameProvider } from '../completion';
 import { EXIT_SUCCESS, type ExitCode } from '../exit';
@@ -24,20 +25,9 @@ export async function run(
 }
 
 function createNameLookup({ connect }: CliPorts): CompletionNameProvider {
-  const withTimeout = async (
-    lookup: () => Promise<readonly string[]>,
-  ): Promise<readonly string[]> => {
-    const timeout = new Promise<[]>((resolve) => {
-      setTimeout(resolve, LOOKUP_TIMEOUT_MS, []).unref();
-    });
+  const withTimeout = (lookup: () => Promise<readonly string[]>): Promise<readonly string[]> =>
     // If the Swarm is unreachable, offer no names rather than print an error.
-    return Promise.race([
-      Promise.resolve()
-        .then(lookup)
-        .catch(() => []),
-      timeout,
-    ]);
-  };
+    resultWithin(LOOKUP_TIMEOUT_MS, Promise.resolve().then(lookup), []).catch(() => []);
   return {
     clusters: () => withTimeout(() => listClusterNames(connect().store)),
     servers: (cluster) =>

@@ -21,6 +21,7 @@ import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts } from '../ports';
 import { createProgressPrinter } from '../text/progress';
 import { assertNoConflict } from '../submit-request';
+import { pauseOrFail } from '../pause';
 
 export interface DeleteOptions {
   readonly volumes?: boolean;
@@ -160,9 +161,11 @@ async function waitForDeletion(ports: CliPorts, cluster: string): Promise<void> 
       const text = `Timed out after ${WAIT_SECONDS} s waiting for ${cluster} to be deleted: ${sentence ?? ''}. Deletion continues in the background.`;
       throw createCommandError('NotGoneInTime', text);
     }
-    if (!(await ports.clock.pause(POLL_INTERVAL_MS))) {
-      throw createCommandError('Interrupted', 'Interrupted. Deletion continues in the background.');
-    }
+    await pauseOrFail(
+      ports,
+      POLL_INTERVAL_MS,
+      'Interrupted. Deletion continues in the background.',
+    );
   }
 }
 

@@ -15,6 +15,7 @@ import {
 } from '../../core/reconcile/transitions/credentials';
 import { OperatingError } from '../../core/base/errors';
 import { queryLeaderWithRetry } from '../operator/leader';
+import { pauseOrFail } from '../pause';
 
 export interface PasswordOptions {
   readonly rotate?: boolean;
@@ -140,11 +141,10 @@ async function waitForPasswordChange(
       const sentence = `Timed out after ${WAIT_SECONDS} s waiting for the primary to apply the password change. The change remains pending. See: pgswarm status ${cluster}`;
       throw createCommandError('NotDoneInTime', sentence);
     }
-    if (!(await ports.clock.pause(POLL_INTERVAL_MS))) {
-      throw createCommandError(
-        'Interrupted',
-        'Interrupted. The password change continues in the background.',
-      );
-    }
+    await pauseOrFail(
+      ports,
+      POLL_INTERVAL_MS,
+      'Interrupted. The password change continues in the background.',
+    );
   }
 }

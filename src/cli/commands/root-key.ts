@@ -23,6 +23,7 @@ import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
 import { createProgressPrinter } from '../text/progress';
 import { awaitOperatorReplacement } from '../operator/conflicts';
+import { pauseOrFail } from '../pause';
 
 export interface RootKeyOptions {
   readonly rotate?: boolean;
@@ -196,12 +197,11 @@ async function waitForKeyRollout(ports: CliPorts, seconds: number): Promise<void
       const sentence = `Timed out after ${seconds} s waiting for all clusters to use the new root key. ${formatPendingCluster(first)}. The rotation continues in the background. See: pgswarm root-key`;
       throw createCommandError('NotReachedInTime', sentence);
     }
-    if (!(await ports.clock.pause(POLL_INTERVAL_MS))) {
-      throw createCommandError(
-        'Interrupted',
-        'Interrupted. The rotation continues in the background. See: pgswarm root-key',
-      );
-    }
+    await pauseOrFail(
+      ports,
+      POLL_INTERVAL_MS,
+      'Interrupted. The rotation continues in the background. See: pgswarm root-key',
+    );
   }
 }
 

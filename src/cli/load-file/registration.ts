@@ -17,6 +17,7 @@ import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
 import { createProgressPrinter } from '../text/progress';
+import { pauseOrFail } from '../pause';
 
 const POLL_INTERVAL_MS = 1000;
 
@@ -55,9 +56,7 @@ export class FileLoadRegistration {
           `timed out after ${seconds} s, because ${why}`,
         );
       }
-      if (!(await ports.clock.pause(POLL_INTERVAL_MS))) {
-        throw createCommandError('Interrupted', 'interrupted');
-      }
+      await pauseOrFail(ports, POLL_INTERVAL_MS, 'interrupted');
     }
   }
 

@@ -9,6 +9,7 @@ import { request, type IncomingMessage } from 'node:http';
 import { connect } from 'node:net';
 import { type Duplex } from 'node:stream';
 import { gunzipSync } from 'node:zlib';
+import { text as readText } from 'node:stream/consumers';
 import { createTimeoutSignal } from '../../adapters/timeout';
 import { errorMessage, OperatingError } from '../../core/base/errors';
 import { type HistoryEntry } from '../../core/reconcile/history';
@@ -41,38 +42,31 @@ export function createOperatorClient(tunnel: Tunnel): OperatorClient {
   const dial = (): Promise<Duplex> =>
     existsSync(OPERATOR_SOCKET) ? Promise.resolve(connect(OPERATOR_SOCKET)) : tunnel(SOCAT);
   const get = async (path: string): Promise<unknown> => getJson(await dial(), path);
+  const getOfCluster = (...segments: readonly string[]): Promise<unknown> =>
+    get(`/v1/clusters/${segments.map(encodeURIComponent).join('/')}`);
   return {
     cluster: async (name) => {
-      const sent = (await get(`/v1/clusters/${encodeURIComponent(name)}`)) as ClusterStatusResponse;
+      const sent = (await getOfCluster(name)) as ClusterStatusResponse;
       return { ...sent, observation: decodeObservation(sent.observation) };
     },
     history: async (name, since) =>
-      (await get(
-        `/v1/clusters/${encodeURIComponent(name)}/history/${encodeURIComponent(since ?? 'ever')}`,
-      )) as readonly HistoryEntry[],
+      (await getOfCluster(name, 'history', since ?? 'ever')) as readonly HistoryEntry[],
     recordings: async (name) => {
-      const packed = await get(`/v1/clusters/${encodeURIComponent(name)}/recordings`);
+      const packed = await getOfCluster(name, 'recordings');
       return (packed as readonly string[]).map(unpackRecording);
     },
-    credentials: async (name, role) => {
-      const path = `/v1/clusters/${encodeURIComponent(name)}/credentials`;
-      const of = role === undefined ? '' : `/${encodeURIComponent(role)}`;
-      return (await get(path + of)) as Credentials;
-    },
-    superuser: async (name, by) =>
-      (await get(
-        `/v1/clusters/${encodeURIComponent(name)}/superuser/${encodeURIComponent(by)}`,
+    credentials: async (name, role) =>
+      (await getOfCluster(
+        name,
+        'credentials',
+        ...(role === undefined ? [] : [role]),
       )) as Credentials,
+    superuser: async (name, by) => (await getOfCluster(name, 'superuser', by)) as Credentials,
     activity: async (name, server) =>
-      (await get(
-        `/v1/clusters/${encodeURIComponent(name)}/activity/${encodeURIComponent(server)}`,
-      )) as ServerActivity,
-    clients: async (name, server) =>
-      (await get(
-        `/v1/clusters/${encodeURIComponent(name)}/clients/${encodeURIComponent(server)}`,
-      )) as ServerClients,
+      (await getOfCluster(name, 'activity', server)) as ServerActivity,
+    clients: async (name, server) => (await getOfCluster(name, 'clients', server)) as ServerClients,
     authority: async (name) => {
-      const answer = await get(`/v1/clusters/${encodeURIComponent(name)}/authority`);
+      const answer = await getOfCluster(name, 'authority');
       return (answer as { readonly pem: string }).pem;
     },
     nextRootKey: async () => ((await get('/v1/next-root-key')) as { readonly id: string }).id,
@@ -110,7 +104,7 @@ export async function getJson(connection: Duplex, path: string): Promise<unknown
   try {
     const response = await sendRequest(connection, path);
     status = response.statusCode ?? 0;
-    text = await readBody(response);
+    text = await readText(response);
   } catch (error) {
     const sentence = `Could not reach the operator: ${describeRequestError(error)}. See: docker service ps pgswarm_operator`;
     throw new OperatingError('transient', 'OperatorSilent', sentence, error);
@@ -128,12 +122,6 @@ function sendRequest(connection: Duplex, path: string): Promise<IncomingMessage>
       .once('error', reject)
       .end();
   });
-}
-
-async function readBody(response: IncomingMessage): Promise<string> {
-  const chunks: Buffer[] = [];
-  for await (const chunk of response) chunks.push(chunk as Buffer);
-  return Buffer.concat(chunks).toString();
 }
 
 const NOT_LISTENING =

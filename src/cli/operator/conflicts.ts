@@ -10,6 +10,7 @@ import { assertNoConflict } from '../submit-request';
 import { createProgressPrinter } from '../text/progress';
 import { type Spec } from '../../core/model/spec/spec';
 import { usesExtendedOffSiteSettings } from '../../core/backups/off-site/spec';
+import { pauseOrFail } from '../pause';
 
 /** The wait is limited, because an operation may be stuck until the operators are replaced. */
 const MAX_WAIT_MS = 60_000;
@@ -30,9 +31,7 @@ export async function awaitOperatorReplacement(ports: CliPorts, image = ''): Pro
       return;
     }
     show(`waiting because ${why}`);
-    if (!(await ports.clock.pause(POLL_INTERVAL_MS))) {
-      throw createCommandError('Interrupted', 'Interrupted. The operators were not changed.');
-    }
+    await pauseOrFail(ports, POLL_INTERVAL_MS, 'Interrupted. The operators were not changed.');
   }
 }
 

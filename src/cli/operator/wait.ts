@@ -11,6 +11,7 @@ import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
 import { createProgressPrinter } from '../text/progress';
 import { createGracePeriodFilter } from '../wait';
+import { pauseOrFail } from '../pause';
 
 export interface RolloutWaitOptions {
   readonly seconds: number;
@@ -55,9 +56,7 @@ export async function waitForOperators(ports: CliPorts, wait: RolloutWaitOptions
       const text = `Timed out after ${wait.seconds} s waiting for the operators to start: ${progress.sentence}. ${ROLLOUT_CONTINUES_HINT}`;
       throw createCommandError('NotReachedInTime', text);
     }
-    if (!(await clock.pause(POLL_INTERVAL_MS))) {
-      throw createCommandError('Interrupted', `Interrupted. ${ROLLOUT_CONTINUES_HINT}`);
-    }
+    await pauseOrFail(ports, POLL_INTERVAL_MS, `Interrupted. ${ROLLOUT_CONTINUES_HINT}`);
   }
 }
 

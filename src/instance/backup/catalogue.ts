@@ -42,6 +42,7 @@ import { withFormatVersion } from '../../core/base/format-version';
 import { type Reason } from '../../core/base/reasons';
 import { parseFileList, renderFileList } from './file-list-json';
 import { type Permitted } from '../../core/backups/retention/permit';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
 
 export const BACKUP_DATA_DIRECTORY = 'data';
 export const BACKUP_CONFIG_DIRECTORY = 'configuration';
@@ -156,7 +157,8 @@ export class BackupCatalogue {
 
   /** Returns the sorted names of all backup directories, including unreadable ones. */
   async ids(): Promise<readonly string[]> {
-    return (await readdir(join(this.#directory, BACKUPS)).catch(emptyIfMissing)).toSorted();
+    // The directory does not exist if the archive has never held a backup.
+    return (await readdir(join(this.#directory, BACKUPS)).catch(fallbackIfNotFound([]))).toSorted();
   }
 
   async list(): Promise<BackupListing> {
@@ -521,15 +523,6 @@ export class BackupCatalogue {
   #incoming(name: string): string {
     return join(this.#directory, INCOMING, name);
   }
-}
-
-/**
- * Treats a missing directory as empty. The `backups` directory may not exist if the archive has
- * never held a backup.
- */
-function emptyIfMissing(error: unknown): readonly string[] {
-  if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
-  throw error;
 }
 
 const unknownBackup = (id: string, directory: string): OperatingError =>

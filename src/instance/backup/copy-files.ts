@@ -11,6 +11,7 @@ import { type BackupProgress } from '../../core/backups/base-backup';
 import { isTablespaceVersionDirectory } from '../../adapters/postgres/tablespaces';
 import { isExcludedFromSnapshot } from '../../core/backups/snapshot';
 import { OperatingError } from '../../core/base/errors';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
 
 /** Creates a reflink. On failure, throws and leaves no file at `to`. */
 export type ReflinkFunction = (from: string, to: string) => Promise<void>;
@@ -115,7 +116,8 @@ export class FileCopier {
     } catch (error) {
       // Confirm that the source is missing, because ENOENT could also refer to the destination
       // directory.
-      if (isMissingFileError(error) && (await nullIfMissing(stat(from))) === null) return false;
+      if (isMissingFileError(error) && (await stat(from).catch(fallbackIfNotFound(null))) === null)
+        {return false;}
       throw error;
     }
   }
@@ -188,7 +190,9 @@ interface DirectoryTree {
 async function scanTree(root: string, subdirectory: string): Promise<DirectoryTree> {
   const directories: string[] = [];
   const files: DirectoryTree['files'][number][] = [];
-  const entries = await nullIfMissing(readdir(join(root, subdirectory), { withFileTypes: true }));
+  const entries = await readdir(join(root, subdirectory), { withFileTypes: true }).catch(
+    fallbackIfNotFound(null),
+  );
   for (const entry of entries ?? []) {
     const path = join(subdirectory, entry.name);
     if (isExcludedFromSnapshot(path)) continue;
@@ -201,7 +205,7 @@ async function scanTree(root: string, subdirectory: string): Promise<DirectoryTr
       // Avoid `push(...inner.files)`, which would overflow the stack for a large directory.
       for (const file of inner.files) files.push(file);
     } else if (entry.isFile()) {
-      const found = await nullIfMissing(stat(join(root, path)));
+      const found = await stat(join(root, path)).catch(fallbackIfNotFound(null));
       if (found !== null) files.push({ path, bytes: found.size });
     } else if (entry.isSymbolicLink()) {
       await assertNotDirectoryLink(root, path);
@@ -215,7 +219,7 @@ async function scanTree(root: string, subdirectory: string): Promise<DirectoryTr
  * configuration files but would lose the data in a linked directory.
  */
 async function assertNotDirectoryLink(root: string, path: string): Promise<void> {
-  const found = await nullIfMissing(stat(join(root, path)));
+  const found = await stat(join(root, path)).catch(fallbackIfNotFound(null));
   if (found?.isDirectory() !== true) return;
   const message = `could not copy the data directory: ${path} is a symbolic link to a directory, whose contents would be omitted. Replace the link with the directory itself`;
   throw new OperatingError('refused', 'LinkFound', message);
@@ -224,12 +228,3 @@ async function assertNotDirectoryLink(root: string, path: string): Promise<void>
 const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? '';
 const isMissingFileError = (error: unknown): boolean => codeOf(error) === 'ENOENT';
 const isReflinkUnsupported = (error: unknown): boolean => CANNOT_CLONE.includes(codeOf(error));
-
-async function nullIfMissing<T>(effect: Promise<T>): Promise<T | null> {
-  try {
-    return await effect;
-  } catch (error) {
-    if (isMissingFileError(error)) return null;
-    throw error;
-  }
-}

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type ControlResponse, type ControlClientPort } from '../../adapters/control/client';
 import { elapsedMs } from '../../adapters/clock';
 import { type Log } from '../../adapters/log';
-import { runAfterPendingIo } from '../../adapters/timeout';
+import { resultWithin } from '../../adapters/timeout';
 import { errorMessage } from '../../core/base/errors';
 import {
   HEARTBEAT_INTERVAL_MS,
@@ -111,22 +111,11 @@ export class HeartbeatSender {
   async #runHeartbeatLoop(): Promise<void> {
     while (!this.#isStopped) {
       this.#isWakeRequested = false;
-      const waitMs = await this.#awaitWithinInterval(this.sendHeartbeat());
+      // A slow response must not delay the next report.
+      const waitMs = await resultWithin(HEARTBEAT_INTERVAL_MS, this.sendHeartbeat(), 0);
       this.#onAnswer();
       await this.#wait(waitMs);
     }
-  }
-
-  /**
-   * Waits for the response for at most one heartbeat interval, so that a slow response does not
-   * delay the next report.
-   */
-  async #awaitWithinInterval(beat: Promise<number>): Promise<number> {
-    let timer: NodeJS.Timeout | undefined;
-    const late = new Promise<number>((resolve) => {
-      timer = setTimeout(() => runAfterPendingIo(() => resolve(0)), HEARTBEAT_INTERVAL_MS);
-    });
-    return await Promise.race([beat, late]).finally(() => clearTimeout(timer));
   }
 
   async #wait(milliseconds: number): Promise<void> {

@@ -19,6 +19,7 @@ import {
   type TimelineHistory,
 } from '../../core/postgres/timelines';
 import { type Upstream } from '../../core/postgres/replication-types';
+import { unlessAborted } from '../../adapters/abort';
 import { discardAbandonedWal, discardWalLeftByRewind } from './abandoned-wal';
 import { getRejoinState } from './rejoin-method';
 
@@ -176,11 +177,8 @@ async function verifyAgainstUpstream(
 
 /** Returns the result, or an Error on failure or timeout. */
 async function resultOrError<T>(answer: Promise<T>, limit: AbortSignal): Promise<T | Error> {
-  const timeout = new Promise<Error>((resolve) => {
-    limit.addEventListener('abort', () => resolve(new Error('the request timed out')), {
-      once: true,
-    });
-  });
-  const failed = (error: unknown): Error => new Error(errorMessage(error), { cause: error });
-  return await Promise.race([answer.catch(failed), timeout]);
+  return await unlessAborted(limit, answer).catch(
+    (cause: unknown) =>
+      new Error(limit.aborted ? 'the request timed out' : errorMessage(cause), { cause }),
+  );
 }

@@ -6,6 +6,7 @@ import { type SpecRecord } from '../../core/model/spec/spec';
 import { acceptSpec } from '../accept-spec';
 import { type Operator } from '../operator';
 import { type Clock } from '../../core/model/ports';
+import { extractClusterName } from '../../adapters/git/files';
 import { SpecDirectoryWatcher } from './spec-folder';
 import { validateSubmittedDocument, type ValidationPorts } from '../validate-spec';
 
@@ -57,10 +58,4 @@ export function watchSpecDirectory(
       operator.refuseSpec(extractClusterName(document), `${path}: ${message}`, 'folder');
     },
   });
-}
-
-/** Extracts the cluster name from an invalid file, if possible. */
-function extractClusterName(document: unknown): string | null {
-  const name = (document as { metadata?: { name?: unknown } } | null | undefined)?.metadata?.name;
-  return typeof name === 'string' ? name : null;
 }
