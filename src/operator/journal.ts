@@ -7,7 +7,7 @@ import { appendFile, mkdir, readdir, readFile, rename, rm, stat } from 'node:fs/
 import { join } from 'node:path';
 import pLimit from 'p-limit';
 import { errorMessage, OperatingError } from '../core/base/errors';
-import { stripFormatVersion, withFormatVersion } from '../core/base/format-version';
+import { stripFormatVersion, withFormatVersion } from '../adapters/stored/format-version';
 import { historyEntryKey, type HistoryEntry } from '../core/reconcile/history';
 import { type Log } from '../adapters/log';
 import { awaitWithTimeout } from '../adapters/timeout';

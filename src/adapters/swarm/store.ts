@@ -5,7 +5,7 @@
  * sequence" after a concurrent write.
  */
 import { hasErrorCode, OperatingError } from '../../core/base/errors';
-import { stripFormatVersion, withFormatVersion } from '../../core/base/format-version';
+import { stripFormatVersion, withFormatVersion } from '../stored/format-version';
 import { RECORD_PAYLOAD_LABEL } from '../../core/base/names';
 import { type Store, type StoredRecord } from '../../core/model/ports';
 import { decodeRecord, encodeRecord } from '../stored/records';

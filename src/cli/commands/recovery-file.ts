@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { encryptRecoveryFile } from '../../adapters/files/recovery-file';
+import { encryptRecoveryFile } from '../../adapters/stored/recovery-file';
 import { fingerprint } from '../../adapters/keys';
 import { errorMessage } from '../../core/base/errors';
 import {

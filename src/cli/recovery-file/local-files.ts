@@ -3,7 +3,7 @@
  * a command-line argument.
  */
 import { open, readFile, rm } from 'node:fs/promises';
-import { decryptRecoveryFile, parseRecoveryFile } from '../../adapters/files/recovery-file';
+import { decryptRecoveryFile, parseRecoveryFile } from '../../adapters/stored/recovery-file';
 import { errorMessage, hasErrorCode } from '../../core/base/errors';
 import { type RecoveryFileContents } from '../../core/availability/recovery-files/contents';
 import { createCommandError } from '../exit';

@@ -2,7 +2,7 @@
  * A backup's `files.json` lists every file with its size and checksum. Copies are verified against
  * this list because the source files may have been corrupted since they were written.
  */
-import { unsupportedFormatReason } from '../base/format-version';
+import { unsupportedFormatReason } from '../../adapters/stored/format-version';
 import { isSafeRelativePath } from './names';
 
 export interface BackupFileEntry {

@@ -40,7 +40,7 @@ import {
   RESERVED_HISTORY_HASH,
   areVersionsInConflict,
 } from '../../core/postgres/reserved-timeline';
-import { ensureArchiveFormatFile, assertSupportedArchiveFormat } from './format-file';
+import { ensureArchiveFormatFile, assertSupportedArchiveFormat } from '../../adapters/stored/archive-format';
 import { WalCatalogue } from './catalogue';
 import { detectWalFileCorruption } from './checksum';
 import { copyAndHashInput, computeFileDigest } from './copy';

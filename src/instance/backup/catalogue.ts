@@ -34,13 +34,13 @@ import {
   type BackupVerification,
   type CataloguedBackup,
 } from '../../core/model/types/backup';
-import { parseBackupMetadata, parseBackupVerification } from '../../core/backups/backup-json';
+import { parseBackupMetadata, parseBackupVerification } from '../../adapters/stored/backup-metadata';
 import { isBackupId } from '../../core/backups/names';
 import { type BackupFileEntry, type BackupFileList } from '../../core/backups/file-list';
 import { errorMessage, OperatingError } from '../../core/base/errors';
-import { withFormatVersion } from '../../core/base/format-version';
+import { withFormatVersion } from '../../adapters/stored/format-version';
 import { type Reason } from '../../core/base/reasons';
-import { parseFileList, renderFileList } from './file-list-json';
+import { parseFileList, renderFileList } from '../../adapters/stored/backup-file-list';
 import { type Permitted } from '../../core/backups/retention/permit';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 

@@ -11,7 +11,7 @@ import { type PeerClient } from '../../adapters/control/peer-client';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { RetryWindow } from '../../adapters/retry-window';
 import { type Backup, type CataloguedBackup } from '../../core/model/types/backup';
-import { parseBackupMetadata } from '../../core/backups/backup-json';
+import { parseBackupMetadata } from '../../adapters/stored/backup-metadata';
 import {
   totalFileBytes,
   validateBackupFileList,
@@ -27,7 +27,7 @@ import {
 } from './catalogue';
 import { verifyFileChecksum } from './checksums';
 import { downloadFile } from './download-file';
-import { parseFileList } from './file-list-json';
+import { parseFileList } from '../../adapters/stored/backup-file-list';
 import { requireDiskSpace } from './disk-space';
 
 export type BackupPeers = Pick<PeerClient, 'listBackupFiles' | 'openBackupFile'>;

@@ -45,7 +45,7 @@ import { type ImportSpec } from '../../core/model/types/import';
 import { quoteSqlIdentifier } from '../../core/databases/declared';
 import { requireDiskSpace } from '../backup/disk-space';
 import { copyDatabase, rehearseSchema, type CopyContext } from './copy-database';
-import { writeImportManifest, type FollowedSource } from './manifest';
+import { writeImportManifest, type FollowedSource } from '../../adapters/stored/import-manifest';
 import { type SourceAccess } from './source-access';
 import { findSourceChanges, type CopiedSnapshot } from './source-changes';
 import { withStagingServer } from './staging-server';

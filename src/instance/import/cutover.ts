@@ -47,7 +47,7 @@ import { type SourceAddress } from '../../core/migration/import/source-address';
 import { type CutoverTask } from '../../core/model/types/import';
 import { type Lsn } from '../../core/postgres/lsn';
 import { finishLateCopy, rehearseLateCopy, type LateCopy } from './late-copy';
-import { type CopiedDatabase, type FollowedSource } from './manifest';
+import { type CopiedDatabase, type FollowedSource } from '../../adapters/stored/import-manifest';
 import { type StagingAddress } from './staging-server';
 import { catchUp, compareFollowedTable } from './verify-following';
 

@@ -44,7 +44,7 @@ import {
 } from './following';
 import { forceCutover } from './forced-cutover';
 import { LeftoverImportGuard } from './leftover-guard';
-import { readImportManifest, writeImportManifest } from './manifest';
+import { readImportManifest, writeImportManifest } from '../../adapters/stored/import-manifest';
 import { SchemaMonitor } from './schema-monitor';
 import {
   openSourceAccess,

@@ -8,7 +8,7 @@ import { type ServerEnvironment } from '../../core/databases/settings';
 import { type Assignment, type InstanceSettings } from '../../core/model/protocol';
 import { type AssignmentUpdate } from '../instance-component';
 import { hasSubscriptions, removeSubscriptions } from './following';
-import { readImportManifest } from './manifest';
+import { readImportManifest } from '../../adapters/stored/import-manifest';
 
 export class LeftoverImportGuard {
   readonly #directory: string;

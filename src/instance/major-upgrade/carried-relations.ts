@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { type UpgradeCluster } from '../../adapters/postgres/pg-upgrade';
 import { runProgram } from '../../adapters/postgres/programs';
-import { stripFormatVersion, withFormatVersion } from '../../core/base/format-version';
+import { stripFormatVersion, withFormatVersion } from '../../adapters/stored/format-version';
 import { listFileNumbers } from '../../core/migration/major-upgrade/relation-files';
 import { type CarriedRelations } from '../../core/migration/major-upgrade/release-steps';
 import { listEntries } from './bundle';

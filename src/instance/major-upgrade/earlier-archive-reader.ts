@@ -13,7 +13,7 @@ import {
   type EarlierArchiveContents,
   type EarlierArchiveFile,
 } from '../../core/backups/earlier-systems/archive-files';
-import { assertSupportedArchiveFormat } from '../archive/format-file';
+import { assertSupportedArchiveFormat } from '../../adapters/stored/archive-format';
 import { BackupCatalogue, type BackupCatalogueOptions } from '../backup/catalogue';
 import { BackupSender, openInside, type BackupFileHandle } from '../backup/sender';
 import { BackupIntegrityChecker } from '../backup/integrity';

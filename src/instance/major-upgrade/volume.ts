@@ -18,7 +18,7 @@ import {
   removeLaterTablespaceVersions,
 } from '../../adapters/postgres/tablespaces';
 import { OperatingError } from '../../core/base/errors';
-import { stripFormatVersion, withFormatVersion } from '../../core/base/format-version';
+import { stripFormatVersion, withFormatVersion } from '../../adapters/stored/format-version';
 import {
   describeKeptData,
   nextUpgradeFileStep,
@@ -28,7 +28,7 @@ import {
   needsUndoCopy,
 } from '../../core/migration/major-upgrade/journal';
 import { type KeptDataReport } from '../../core/model/protocol/major-upgrade';
-import { updateTagFile } from '../volume/tag-file';
+import { updateTagFile } from '../../adapters/stored/volume-tag';
 import { runProgram } from '../../adapters/postgres/programs';
 
 /** The marker files that describe `pgdata`, and do not apply to its replacement. */

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { type OffSiteRepository } from '../../adapters/stores/off-site-repository';
 import { type CataloguedBackup } from '../../core/model/types/backup';
-import { parseBackupMetadata } from '../../core/backups/backup-json';
+import { parseBackupMetadata } from '../../adapters/stored/backup-metadata';
 import { hasErrorCode } from '../../core/base/errors';
 import { hasWrongPartSize } from '../../core/backups/off-site/damage';
 import {

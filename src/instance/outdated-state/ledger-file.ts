@@ -8,7 +8,7 @@ import { type VolumeReport } from '../../core/model/protocol';
 import { type VolumeLedger } from '../../core/model/types/outdated-state';
 import { volumeTagPath } from '../volume/volume';
 import { type LedgerStorage } from './ledger-keeper';
-import { updateTagFile } from '../volume/tag-file';
+import { updateTagFile } from '../../adapters/stored/volume-tag';
 
 interface TagFile {
   readonly ledger?: VolumeLedger;

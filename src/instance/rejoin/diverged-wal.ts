@@ -32,7 +32,7 @@ import {
   unsupportedFormatReason,
   stripFormatVersion,
   withFormatVersion,
-} from '../../core/base/format-version';
+} from '../../adapters/stored/format-version';
 import { along, latestPosition, positionAt } from '../../core/postgres/position';
 import { type SyncOverride, type WalDivergence } from '../../core/model/protocol';
 import { divergedWalDirectory } from '../volume/volume';

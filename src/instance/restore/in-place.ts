@@ -19,7 +19,7 @@ import {
 } from '../../adapters/postgres/tablespaces';
 import { parseWalFileName } from '../../core/backups/archive/wal-files';
 import { OperatingError } from '../../core/base/errors';
-import { stripFormatVersion, withFormatVersion } from '../../core/base/format-version';
+import { stripFormatVersion, withFormatVersion } from '../../adapters/stored/format-version';
 import {
   nextRestoreStep,
   RESTORE_FILE_NAMES,

@@ -36,7 +36,7 @@ import { createRestoreSourceError, SourceArchive, requireBackupVersion } from '.
 import { ScratchServer, type RecoveryRequest, type RecoveryProgress } from './scratch-server';
 import { completeTimelineHistory } from './timeline-history';
 import { withWalReader } from './wal-records';
-import { IMPORT_MANIFEST_FILE } from '../import/manifest';
+import { IMPORT_MANIFEST_FILE } from '../../adapters/stored/import-manifest';
 import { errorMessage, hasErrorCode } from '../../core/base/errors';
 import { randomUUID } from 'node:crypto';
 

@@ -15,7 +15,7 @@ import { type OffSiteRepository } from '../../adapters/stores/off-site-repositor
 import { type RestoreRequest } from '../../core/backups/archive/choose-backup';
 import { DEFAULT_WAL_SEGMENT_BYTES } from '../../core/backups/archive/wal-files';
 import { type Backup } from '../../core/model/types/backup';
-import { parseBackupMetadata } from '../../core/backups/backup-json';
+import { parseBackupMetadata } from '../../adapters/stored/backup-metadata';
 import { errorMessage, hasErrorCode, OperatingError } from '../../core/base/errors';
 import { selectOpenWalSegments } from '../../core/backups/off-site/choose';
 import { OPEN_SEGMENT_PREFIX } from '../../core/backups/off-site/items';

@@ -47,7 +47,7 @@ import {
   moveTablespacesToLocations,
 } from '../../adapters/postgres/tablespaces';
 import { errorMessage } from '../../core/base/errors';
-import { unsupportedFormatReason, withFormatVersion } from '../../core/base/format-version';
+import { unsupportedFormatReason, withFormatVersion } from '../../adapters/stored/format-version';
 import { type Lsn } from '../../core/postgres/lsn';
 import { type SyncOverride, type VolumeReport, type VolumeTag } from '../../core/model/protocol';
 import { isDirectorySwapPhase, RESTORE_FILE_NAMES } from '../../core/backups/restore/in-place';
@@ -56,7 +56,7 @@ import { readRestoreState, resumeInterruptedRestore } from '../restore/in-place'
 import { UPGRADE_FILE_NAMES } from '../../core/migration/major-upgrade/journal';
 import { type KeptDataReport } from '../../core/model/protocol/major-upgrade';
 import { readKeptData, readUpgradeJournal, resumeUpgradeSteps } from '../major-upgrade/volume';
-import { TAG_FILE as TAG } from './tag-file';
+import { TAG_FILE as TAG } from '../../adapters/stored/volume-tag';
 
 const DATA = 'pgdata';
 const UNFINISHED = 'pgdata.new';

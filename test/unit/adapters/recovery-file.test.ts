@@ -6,7 +6,7 @@ import {
   decryptRecoveryFile,
   encryptRecoveryFile,
   parseRecoveryFile,
-} from '../../../src/adapters/files/recovery-file';
+} from '../../../src/adapters/stored/recovery-file';
 import { Docker } from '../../../src/adapters/swarm/docker';
 import { type InstallationClient } from '../../../src/adapters/swarm/installation';
 import { ensureNextRootKey } from '../../../src/adapters/swarm/root-key';

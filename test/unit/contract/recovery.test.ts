@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { load } from 'js-yaml';
-import { decryptRecoveryFile, parseRecoveryFile } from '../../../src/adapters/files/recovery-file';
+import { decryptRecoveryFile, parseRecoveryFile } from '../../../src/adapters/stored/recovery-file';
 import { readInstallationOptions } from '../../../src/core/swarm/installation/options';
 import { ROOT_KEY_SECRET } from '../../../src/core/base/names';
 import { type Store } from '../../../src/core/model/ports';

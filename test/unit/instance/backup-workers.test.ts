@@ -18,7 +18,7 @@ import { type Backup } from '../../../src/core/model/types/backup';
 import { BackupManager } from '../../../src/instance/backup/backups';
 import { BackupCatalogue } from '../../../src/instance/backup/catalogue';
 import { listFilesWithChecksums } from '../../../src/instance/backup/list-files';
-import { parseFileList } from '../../../src/instance/backup/file-list-json';
+import { parseFileList } from '../../../src/adapters/stored/backup-file-list';
 import { verifyBackup } from '../../../src/instance/backup/verify';
 import { WorkerSupervisor } from '../../../src/instance/workers/supervisor';
 import { type Worker } from '../../../src/instance/workers/worker';

@@ -10,7 +10,7 @@ import {
 import {
   parseBackupMetadata,
   parseBackupVerification,
-} from '../../../../src/core/backups/backup-json';
+} from '../../../../src/adapters/stored/backup-metadata';
 import {
   buildPgBasebackupArguments,
   estimateBackupBytes,

@@ -1,7 +1,7 @@
 /** `archive.json` records the format version of an archive. If it is absent, the version is 1. */
 import { join } from 'node:path';
-import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
-import { stripFormatVersion, withFormatVersion } from '../../core/base/format-version';
+import { readTextFileIfExists, writeFileDurably } from '../postgres/durable-files';
+import { stripFormatVersion, withFormatVersion } from './format-version';
 
 const FILE = 'archive.json';
 

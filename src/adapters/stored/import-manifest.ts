@@ -3,9 +3,9 @@
  * cloned from the first primary can continue the import.
  */
 import { join } from 'node:path';
-import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
-import { type Fingerprint } from '../../adapters/postgres/import/checksums';
-import { type FollowedDatabase } from '../../adapters/postgres/import/fence';
+import { readTextFileIfExists, writeFileDurably } from '../postgres/durable-files';
+import { type Fingerprint } from '../postgres/import/checksums';
+import { type FollowedDatabase } from '../postgres/import/fence';
 import { type Exclusions } from '../../core/migration/import/source';
 import { type TruncatedNameList } from '../../core/postgres/types';
 

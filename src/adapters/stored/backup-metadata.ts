@@ -1,14 +1,14 @@
 /**
  * Parses and validates `backup.json` and `verified.json`, which may have been corrupted or edited.
  */
-import { unsupportedFormatReason, stripFormatVersion } from '../base/format-version';
-import { isLsn } from '../postgres/lsn';
+import { unsupportedFormatReason, stripFormatVersion } from './format-version';
+import { isLsn } from '../../core/postgres/lsn';
 import {
   type Backup,
   type BackupVerification,
   type BackupWalRange,
   type OmittedUnloggedRelations,
-} from '../model/types/backup';
+} from '../../core/model/types/backup';
 
 type Check = (value: unknown) => boolean;
 type Raw<T> = Readonly<Partial<Record<keyof T, unknown>>>;

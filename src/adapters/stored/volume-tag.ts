@@ -1,7 +1,7 @@
 /** Updates fields of `pgswarm.json`, which identifies a data volume and stores its ledger. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { writeFileDurably } from '../../adapters/postgres/durable-files';
+import { writeFileDurably } from '../postgres/durable-files';
 
 export const TAG_FILE = 'pgswarm.json';
 

@@ -3,7 +3,7 @@
  * would misread the data, but not for a new field that can safely be ignored. A release reads all
  * formats up to its own and never modifies data in a newer format.
  */
-import { OperatingError } from './errors';
+import { OperatingError } from '../../core/base/errors';
 
 export const FORMAT_VERSION = 1;
 

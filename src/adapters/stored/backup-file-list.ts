@@ -5,7 +5,7 @@ import {
   type BackupFileEntry,
   type BackupFileList,
 } from '../../core/backups/file-list';
-import { withFormatVersion } from '../../core/base/format-version';
+import { withFormatVersion } from './format-version';
 
 const SLICE_LENGTH = 256 * 1024;
 /**

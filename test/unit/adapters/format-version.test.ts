@@ -6,9 +6,9 @@ import {
   unsupportedFormatReason,
   stripFormatVersion,
   withFormatVersion,
-} from '../../../../src/core/base/format-version';
-import { parseBackupMetadata } from '../../../../src/core/backups/backup-json';
-import { validateBackupFileList } from '../../../../src/core/backups/file-list';
+} from '../../../src/adapters/stored/format-version';
+import { parseBackupMetadata } from '../../../src/adapters/stored/backup-metadata';
+import { validateBackupFileList } from '../../../src/core/backups/file-list';
 
 const LATER = { formatVersion: FORMAT_VERSION + 1 };
 
