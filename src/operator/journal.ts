@@ -7,10 +7,10 @@ import { appendFile, mkdir, readdir, readFile, rename, rm, stat } from 'node:fs/
 import { join } from 'node:path';
 import pLimit from 'p-limit';
 import { errorMessage, OperatingError } from '../core/base/errors';
-import { stripFormatVersion, withFormatVersion } from '../adapters/stored/format-version';
 import { historyEntryKey, type HistoryEntry } from '../core/reconcile/history';
 import { type Log } from '../adapters/log';
 import { awaitWithTimeout } from '../adapters/timeout';
+import { decodeHistoryEntry, encodeHistoryEntry } from '../adapters/stored/history-entry';
 import { fallbackIfNotFound } from '../adapters/files/missing';
 
 export interface EventJournal {
@@ -120,9 +120,7 @@ export class FileEventJournal implements EventJournal {
     const newEntries = entries.filter((entry) => !keys.has(historyEntryKey(entry)));
     if (newEntries.length === 0) return;
     await this.#rotate(cluster);
-    const lines = newEntries
-      .map((entry) => `${JSON.stringify(withFormatVersion(entry))}\n`)
-      .join('');
+    const lines = newEntries.map(encodeHistoryEntry).join('');
     // Start a new line if a crash or a full volume may have truncated the last one.
     const start = this.#written.has(cluster) ? '' : '\n';
     this.#written.delete(cluster);
@@ -182,12 +180,5 @@ const NOTHING: Promise<readonly HistoryEntry[]> = Promise.resolve([]);
 /** Reads a journal file, skipping truncated lines and lines in a newer format. */
 async function readEntries(file: string): Promise<readonly HistoryEntry[]> {
   const text = await readFile(file, 'utf8').catch(fallbackIfNotFound(''));
-  return text.split('\n').flatMap((line) => {
-    try {
-      return line === '' ? [] : [stripFormatVersion(JSON.parse(line) as HistoryEntry, file)];
-    } catch (error) {
-      if (error instanceof SyntaxError || error instanceof OperatingError) return [];
-      throw error;
-    }
-  });
+  return text.split('\n').flatMap((line) => decodeHistoryEntry(line) ?? []);
 }

@@ -18,7 +18,7 @@ import { findBinDirectory, runAs } from './support/instance-process';
 import { Pair, type PairName } from './support/pair';
 import { isPrimary, isStreaming } from './support/reports';
 import { WAL_SENDERS } from './support/wal-senders';
-import { PAGE_CHECK_FILE } from '../../src/instance/postgres/page-checker';
+import { PAGE_CHECK } from '../../src/adapters/stored/page-check';
 
 const PATIENCE_MS = 100_000;
 const DAY_MS = 24 * 3_600_000;
@@ -371,7 +371,7 @@ describe('the activity of a server', function () {
     writeSync(descriptor, 'damaged!', 40 * 8192 + 8000);
     closeSync(descriptor);
     const due = { dueAtMs: 0, next: { file: '', page: 0 }, damaged: [] };
-    writeFileSync(join(data, PAGE_CHECK_FILE), JSON.stringify(due));
+    writeFileSync(join(data, PAGE_CHECK.name), JSON.stringify(due));
     await standby.start();
     const message = `the checksum is wrong in page 40 of the file ${file}`;
     expect(await untilFound('ChecksumFailures', 'pg2')).to.include({ message });
@@ -411,7 +411,7 @@ describe('the activity of a server', function () {
       PATIENCE_MS,
     );
     await eventually(async () => {
-      expect(await readFile(join(standby.volume, 'pgdata', PAGE_CHECK_FILE), 'utf8')).to.include(
+      expect(await readFile(join(standby.volume, 'pgdata', PAGE_CHECK.name), 'utf8')).to.include(
         file,
       );
     });

@@ -1,7 +1,7 @@
 /** Creates and reads fake tablespaces whose content identifies their data directory. */
 import { mkdir, readdir, readFile, readlink, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { writeTablespaceLocations } from '../../src/adapters/postgres/tablespaces';
+import { TABLESPACE_LOCATIONS } from '../../src/adapters/stored/tablespace-locations';
 
 const OID = '16400';
 const VERSION = 'PG_17_202406281';
@@ -17,7 +17,7 @@ export async function addTablespace(volume: string, name: string, copy: string):
   await mkdir(folder, { recursive: true });
   await writeFile(join(folder, 'rows'), copy);
   if (name === 'pgdata') await symlink(placeIn(volume), own);
-  else await writeTablespaceLocations(directory, [{ oid: OID, location: placeIn(volume) }]);
+  else await TABLESPACE_LOCATIONS.write(directory, [{ oid: OID, location: placeIn(volume) }]);
 }
 
 /** Returns the tablespace's content, followed by a description if it is misplaced. */

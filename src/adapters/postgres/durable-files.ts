@@ -94,10 +94,5 @@ export async function syncFile(path: string): Promise<void> {
 
 /** Returns the file's content, or null if it does not exist. */
 export async function readTextFileIfExists(path: string): Promise<string | null> {
-  try {
-    return await readFile(path, 'utf8');
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
-    throw error;
-  }
+  return await readFile(path, 'utf8').catch(fallbackIfNotFound(null));
 }

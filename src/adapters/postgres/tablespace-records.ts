@@ -17,9 +17,9 @@ import {
   WAL_RECORD_HEADER,
   WAL_RECORD_TYPES,
 } from '../../core/postgres/wal-layout';
-import { type Tablespace } from './tablespaces';
 import { computeRecordChecksum } from '../../core/backups/archive/segment-scanner';
 import { CRC32C_START, updateCrc32c, viewOf } from '../../core/postgres/crc32c';
+import { type Tablespace } from '../stored/tablespace-locations';
 
 /** The result of scanning one segment. */
 export interface TablespaceScanResult {

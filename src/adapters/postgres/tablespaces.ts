@@ -12,32 +12,17 @@ import { lstat, readdir, readlink, rename, rm, rmdir, symlink, readFile } from '
 import { dirname, join, sep } from 'node:path';
 import { removeLargeTree } from '../files/remove-tree';
 import { fallbackIfNotFound } from '../files/missing';
-import {
-  createDirectoryDurably,
-  readTextFileIfExists,
-  syncDirectory,
-  writeFileDurably,
-} from './durable-files';
+import { createDirectoryDurably, readTextFileIfExists, syncDirectory } from './durable-files';
 import { errorMessage, OperatingError } from '../../core/base/errors';
+import { type Tablespace, TABLESPACE_LOCATIONS } from '../stored/tablespace-locations';
 
 const LINKS = 'pg_tblspc';
-/**
- * The name of the file that records the original tablespace locations while the tablespaces are
- * stored inside the data directory.
- */
-export const TABLESPACE_LOCATIONS_FILE = 'pgswarm-tablespaces.json';
 export const TABLESPACE_MAP_FILE = 'tablespace_map';
 /** Staging directory inside a data directory that is being cloned. */
 const INCOMING = 'pgswarm-tablespaces';
 /** The version-specific subdirectory that PostgreSQL creates in a tablespace location. */
 const FILES = /^PG_\d+_\d+$/;
 const SET_ASIDE = '.left-over';
-
-export interface Tablespace {
-  readonly oid: string;
-  /** The absolute path of the tablespace directory. */
-  readonly location: string;
-}
 
 /**
  * Whether an entry in a tablespace location is PostgreSQL's version-specific subdirectory. Other
@@ -77,7 +62,7 @@ export async function moveTablespacesIntoDataDirectory(
     ...linked,
   ];
   if (places.length === 0) return;
-  await writeTablespaceLocations(dataDirectory, places);
+  await TABLESPACE_LOCATIONS.write(dataDirectory, places);
   for (const { oid, location } of places) await moveIn(dataDirectory, oid, location, version);
   await syncDirectory(join(dataDirectory, LINKS));
 }
@@ -115,7 +100,7 @@ export async function moveTablespacesToLocations(dataDirectory: string): Promise
     if (isPathInVolume(volume, place.location)) await moveOut(dataDirectory, place);
   }
   await syncDirectory(join(dataDirectory, LINKS));
-  await rm(join(dataDirectory, TABLESPACE_LOCATIONS_FILE));
+  await rm(join(dataDirectory, TABLESPACE_LOCATIONS.name));
   await syncDirectory(dataDirectory);
 }
 
@@ -145,7 +130,7 @@ export function buildTablespaceMappings(
         },
       );
       if (places.length === 0) return;
-      await writeTablespaceLocations(
+      await TABLESPACE_LOCATIONS.write(
         dataDirectory,
         places.map(({ oid, location }) => ({ oid, location })),
       );
@@ -178,17 +163,6 @@ export async function createTablespaceDirectories(
   return missing;
 }
 
-/** Records the original locations of the tablespaces inside a data directory. */
-export async function writeTablespaceLocations(
-  dataDirectory: string,
-  places: readonly Tablespace[],
-): Promise<void> {
-  await writeFileDurably(
-    join(dataDirectory, TABLESPACE_LOCATIONS_FILE),
-    `${JSON.stringify(places, null, 2)}\n`,
-  );
-}
-
 /**
  * Replaces a backup's `tablespace_map` with pgswarm's locations file. PostgreSQL would otherwise
  * link to the original server's files.
@@ -210,7 +184,7 @@ export async function importTablespaceMap(dataDirectory: string, text: string): 
     ([, oid = '', location = '']) =>
       location.startsWith('/') ? [{ oid, location: location.replaceAll(/\\([^])/g, '$1') }] : [],
   );
-  if (places.length > 0) await writeTablespaceLocations(dataDirectory, places);
+  if (places.length > 0) await TABLESPACE_LOCATIONS.write(dataDirectory, places);
 }
 
 /** Adds entries to the locations file, replacing any with the same OID. */
@@ -221,12 +195,11 @@ export async function addTablespaceLocations(
   const others = (await readTablespaceLocations(dataDirectory)).filter(({ oid }) =>
     places.every((place) => place.oid !== oid),
   );
-  await writeTablespaceLocations(dataDirectory, [...others, ...places]);
+  await TABLESPACE_LOCATIONS.write(dataDirectory, [...others, ...places]);
 }
 
 async function readTablespaceLocations(dataDirectory: string): Promise<readonly Tablespace[]> {
-  const text = await readTextFileIfExists(join(dataDirectory, TABLESPACE_LOCATIONS_FILE));
-  return text === null ? [] : (JSON.parse(text) as readonly Tablespace[]);
+  return (await TABLESPACE_LOCATIONS.read(dataDirectory)) ?? [];
 }
 
 /**

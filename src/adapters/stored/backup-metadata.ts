@@ -1,7 +1,7 @@
 /**
- * Parses and validates `backup.json` and `verified.json`, which may have been corrupted or edited.
+ * Parses and validates `backup.json`, `verified.json` and `damaged.json`, which may have been corrupted
+ * or edited.
  */
-import { unsupportedFormatReason, stripFormatVersion } from './format-version';
 import { isLsn } from '../../core/postgres/lsn';
 import {
   type Backup,
@@ -9,9 +9,17 @@ import {
   type BackupWalRange,
   type OmittedUnloggedRelations,
 } from '../../core/model/types/backup';
+import { formatDocument, parseDocument, storedFile, type Unchecked } from './file';
+
+export const BACKUP_METADATA_FILE = 'backup.json';
+
+const VERIFICATION = { decode: parseBackupVerification, encode: formatDocument };
+
+/** Reading these files also returns null if they are invalid. */
+export const BACKUP_VERIFICATION = storedFile('verified.json', VERIFICATION);
+export const BACKUP_DAMAGE = storedFile('damaged.json', VERIFICATION);
 
 type Check = (value: unknown) => boolean;
-type Raw<T> = Readonly<Partial<Record<keyof T, unknown>>>;
 
 const isText: Check = (value) => typeof value === 'string' && value !== '';
 const isTextOrNull: Check = (value) => value === null || isText(value);
@@ -46,15 +54,27 @@ const CHECKS: Readonly<Record<keyof Backup, Check>> = {
 
 /** Parses `backup.json`. Returns the backup metadata, or an error message if it is invalid. */
 export function parseBackupMetadata(text: string): Backup | string {
-  const value = parseObject<Backup>(text);
-  if (value === null) return 'invalid JSON';
-  const because = unsupportedFormatReason(value);
-  if (because !== null) return because;
+  const value = parseDocument<Backup>(text);
+  if (typeof value === 'string') return value;
   const fields = Object.keys(CHECKS) as (keyof Backup)[];
   const invalidFields = fields.filter((field) => !CHECKS[field](value[field]));
   return invalidFields.length > 0
     ? `missing or invalid fields: ${invalidFields.join(', ')}`
-    : stripFormatVersion(value as unknown as Backup, '');
+    : (value as Backup);
+}
+
+/** Like `parseBackupMetadata`, but also checks that the file describes the expected backup. */
+export function parseExpectedBackup(
+  text: string,
+  { id, systemIdentifier }: Pick<Backup, 'id' | 'systemIdentifier'>,
+): Backup | string {
+  const backup = parseBackupMetadata(text);
+  if (typeof backup === 'string') return `${BACKUP_METADATA_FILE}: ${backup}`;
+  if (backup.id !== id)
+    {return `${BACKUP_METADATA_FILE} describes a different backup (${backup.id})`;}
+  return backup.systemIdentifier === systemIdentifier
+    ? backup
+    : `the backup belongs to a different database system (system identifier ${backup.systemIdentifier})`;
 }
 
 /**
@@ -62,29 +82,19 @@ export function parseBackupMetadata(text: string): Backup | string {
  * unverified.
  */
 export function parseBackupVerification(text: string): BackupVerification | null {
-  const value = parseObject<BackupVerification>(text);
-  if (value === null || unsupportedFormatReason(value) !== null) return null;
-  if (!isTimestamp(value.at) || !isTextOrNull(value.problem)) return null;
-  return stripFormatVersion(value as unknown as BackupVerification, '');
+  const value = parseDocument<BackupVerification>(text);
+  const isValid = typeof value !== 'string' && isTimestamp(value.at) && isTextOrNull(value.problem);
+  return isValid ? (value as BackupVerification) : null;
 }
 
 function isWal(value: unknown): boolean {
-  const { timeline, startLsn, stopLsn } = (value ?? {}) as Raw<BackupWalRange>;
+  const { timeline, startLsn, stopLsn } = (value ?? {}) as Unchecked<BackupWalRange>;
   return (
     isCount(timeline) && [startLsn, stopLsn].every((lsn) => typeof lsn === 'string' && isLsn(lsn))
   );
 }
 
 function isOmission(value: unknown): boolean {
-  const { database, count, names } = (value ?? {}) as Raw<OmittedUnloggedRelations>;
+  const { database, count, names } = (value ?? {}) as Unchecked<OmittedUnloggedRelations>;
   return isText(database) && isCount(count) && Array.isArray(names) && names.every(isText);
-}
-
-function parseObject<T>(text: string): Raw<T> | null {
-  try {
-    const value: unknown = JSON.parse(text);
-    return typeof value === 'object' && value !== null ? (value as Raw<T>) : null;
-  } catch {
-    return null;
-  }
 }

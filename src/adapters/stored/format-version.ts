@@ -10,9 +10,9 @@ export const FORMAT_VERSION = 1;
 const FIELD = 'formatVersion';
 
 /** Adds the format version to a value that is about to be stored. */
-export const withFormatVersion = <T extends object>(value: T): T => ({
+export const withFormatVersion = (value: unknown): object => ({
   [FIELD]: FORMAT_VERSION,
-  ...value,
+  ...(value as object),
 });
 
 /**

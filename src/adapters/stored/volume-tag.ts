@@ -1,21 +1,34 @@
-/** Updates fields of `pgswarm.json`, which identifies a data volume and stores its ledger. */
-import { readFile } from 'node:fs/promises';
-import { join } from 'node:path';
-import { writeFileDurably } from '../postgres/durable-files';
+/**
+ * `pgswarm.json` identifies a data volume and holds its ledger. The ledger has no file of its own,
+ * because version 0.1.0 rejected volumes with unknown files, whereas it ignored unknown fields.
+ */
+import { type VolumeTag } from '../../core/model/protocol';
+import { type VolumeLedger } from '../../core/model/types/outdated-state';
+import { KeyedQueue } from '../keyed-queue';
+import { jsonFile } from './file';
+import { OMITTED } from './renaming';
 
-export const TAG_FILE = 'pgswarm.json';
+export interface StoredVolumeTag extends VolumeTag {
+  /** Null on a newly populated volume. */
+  readonly ledger: VolumeLedger | null;
+}
 
-/** The latest update of each file. Concurrent updates would overwrite each other's fields. */
-const updates = new Map<string, Promise<unknown>>();
+export const VOLUME_TAG = jsonFile<StoredVolumeTag>('pgswarm.json', {
+  fields: { [OMITTED]: { ledger: null } },
+  isValid: ({ cluster, server, systemIdentifier, volumeId }) =>
+    [cluster, server, systemIdentifier, volumeId].every((each) => typeof each === 'string'),
+});
 
-export async function updateTagFile(volume: string, fields: object): Promise<void> {
-  const path = join(volume, TAG_FILE);
-  const update = async (): Promise<void> => {
-    const tag = JSON.parse(await readFile(path, 'utf8')) as object;
-    await writeFileDurably(path, `${JSON.stringify({ ...tag, ...fields }, null, 2)}\n`);
-  };
-  // The caller of an earlier update receives its error.
-  const done = (updates.get(path) ?? Promise.resolve()).then(update, update);
-  updates.set(path, done);
-  await done;
+/** Concurrent updates would overwrite each other's fields. */
+const updates = new KeyedQueue();
+
+export async function updateVolumeTag(
+  volume: string,
+  fields: Partial<StoredVolumeTag>,
+): Promise<void> {
+  await updates.run(volume, async () => {
+    const tag = await VOLUME_TAG.read(volume);
+    if (tag === null) throw new Error(`${VOLUME_TAG.name} is missing from ${volume}`);
+    await VOLUME_TAG.write(volume, { ...tag, ...fields });
+  });
 }

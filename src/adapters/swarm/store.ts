@@ -116,7 +116,7 @@ export function createSwarmStore(docker: Docker): Store {
 }
 
 function encodePayload(name: string, value: unknown): Labels {
-  const json = JSON.stringify(withFormatVersion(encodeRecord(name, value) as object));
+  const json = JSON.stringify(withFormatVersion(encodeRecord(name, value)));
   const bytes = Buffer.byteLength(json);
   if (bytes <= PAYLOAD_BYTES_MAX) return { [RECORD_PAYLOAD_LABEL]: json };
   const text = `The record ${name} is too large to store in Swarm (${bytes} bytes; the limit is ${PAYLOAD_BYTES_MAX} bytes). Reduce the size of the spec.`;

@@ -40,7 +40,7 @@ import {
   RESERVED_HISTORY_HASH,
   areVersionsInConflict,
 } from '../../core/postgres/reserved-timeline';
-import { ensureArchiveFormatFile, assertSupportedArchiveFormat } from '../../adapters/stored/archive-format';
+import { ARCHIVE_FORMAT } from '../../adapters/stored/archive-format';
 import { WalCatalogue } from './catalogue';
 import { detectWalFileCorruption } from './checksum';
 import { copyAndHashInput, computeFileDigest } from './copy';
@@ -337,8 +337,9 @@ export class ArchiveStore {
       throw createArchiveMissingError(this.directory);
     }
     await Promise.allSettled(this.#writing);
-    await assertSupportedArchiveFormat(this.directory);
-    if (this.#options.isReadOnly !== true) await this.#prepare();
+    // This throws if the format is too new.
+    const format = await ARCHIVE_FORMAT.read(this.directory);
+    if (this.#options.isReadOnly !== true) await this.#prepare(format !== null);
     this.#folders.clear();
     const { segmentBytes, isReadOnly } = this.#options;
     this.#catalogue = await WalCatalogue.read(join(this.directory, WAL), segmentBytes, isReadOnly);
@@ -348,11 +349,12 @@ export class ArchiveStore {
     this.#wasOpened = true;
   }
 
-  async #prepare(): Promise<void> {
+  async #prepare(hasFormat: boolean): Promise<void> {
     for (const name of [WAL, INCOMING, CORRUPT]) {
       await mkdir(join(this.directory, name), { recursive: true, mode: 0o700 });
     }
-    await ensureArchiveFormatFile(this.directory);
+    // Errors are ignored, so that an archive on a full or read-only volume can still be opened.
+    if (!hasFormat) await ARCHIVE_FORMAT.write(this.directory, {}).catch(() => undefined);
     await syncDirectory(this.directory);
     await syncDirectory(dirname(this.directory));
     await this.#clearIncoming();

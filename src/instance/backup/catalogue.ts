@@ -20,7 +20,6 @@
  */
 import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import pLimit from 'p-limit';
 import { forEachInSlices } from '../../adapters/slices';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
 import {
@@ -34,26 +33,28 @@ import {
   type BackupVerification,
   type CataloguedBackup,
 } from '../../core/model/types/backup';
-import { parseBackupMetadata, parseBackupVerification } from '../../adapters/stored/backup-metadata';
+import {
+  BACKUP_DAMAGE,
+  BACKUP_VERIFICATION,
+  parseExpectedBackup,
+  BACKUP_METADATA_FILE,
+} from '../../adapters/stored/backup-metadata';
 import { isBackupId } from '../../core/backups/names';
 import { type BackupFileEntry, type BackupFileList } from '../../core/backups/file-list';
 import { errorMessage, OperatingError } from '../../core/base/errors';
-import { withFormatVersion } from '../../adapters/stored/format-version';
 import { type Reason } from '../../core/base/reasons';
 import { parseFileList, renderFileList } from '../../adapters/stored/backup-file-list';
 import { type Permitted } from '../../core/backups/retention/permit';
-import { fallbackIfNotFound } from '../../adapters/files/missing';
+import { formatDocument } from '../../adapters/stored/file';
+import { fallbackIfNotFound, pathExists } from '../../adapters/files/missing';
 
 export const BACKUP_DATA_DIRECTORY = 'data';
 export const BACKUP_CONFIG_DIRECTORY = 'configuration';
-export const BACKUP_METADATA_FILE = 'backup.json';
 export const BACKUP_FILE_LIST_FILENAME = 'files.json';
 /** PostgreSQL's list of the backed-up files, stored in `data`. */
 export const BACKUP_MANIFEST_FILE = 'backup_manifest';
 export const UNVERIFIED_MARKER_FILE = 'unverified';
-const VERIFIED = 'verified.json';
 const RECALLED = 'recalled';
-const DAMAGED = 'damaged.json';
 const BACKUPS = 'backups';
 const INCOMING = 'incoming';
 const REMOVED = 'removed';
@@ -118,7 +119,6 @@ export class BackupCatalogue {
   >();
   /** Damage records that could not be written to the volume, by backup ID. */
   readonly #unsavedDamage = new Map<string, BackupVerification>();
-  readonly #damageWrites = pLimit(1);
   readonly #intactAtMs = new Map<string, number>();
   readonly #recalled = new Set<string>();
 
@@ -157,7 +157,7 @@ export class BackupCatalogue {
 
   /** Returns the sorted names of all backup directories, including unreadable ones. */
   async ids(): Promise<readonly string[]> {
-    // The directory does not exist if the archive has never held a backup.
+    // The directory may not exist if the archive has never held a backup.
     return (await readdir(join(this.#directory, BACKUPS)).catch(fallbackIfNotFound([]))).toSorted();
   }
 
@@ -301,10 +301,7 @@ export class BackupCatalogue {
     if (list !== null) {
       await writeLargeFileDurably(join(directory, BACKUP_FILE_LIST_FILENAME), renderFileList(list));
     }
-    await writeFileDurably(
-      join(directory, BACKUP_METADATA_FILE),
-      `${JSON.stringify(withFormatVersion(backup), null, 2)}\n`,
-    );
+    await writeFileDurably(join(directory, BACKUP_METADATA_FILE), formatDocument(backup));
     await rename(directory, this.folderOf(backup.id));
     await this.#syncDirectories();
     return { ...backup, verification: null };
@@ -332,8 +329,7 @@ export class BackupCatalogue {
   }
 
   async recordVerification(id: string, verification: BackupVerification): Promise<void> {
-    const text = `${JSON.stringify(withFormatVersion(verification), null, 2)}\n`;
-    await writeFileDurably(join(this.folderOf(id), VERIFIED), text);
+    await BACKUP_VERIFICATION.write(this.folderOf(id), verification);
     await rm(join(this.folderOf(id), UNVERIFIED_MARKER_FILE), { force: true });
   }
 
@@ -346,13 +342,7 @@ export class BackupCatalogue {
     const damage = { at, problem: `damaged: ${cause}`, isCorrupt: true } as const;
     this.#unsavedDamage.set(id, damage);
     this.#intactAtMs.delete(id);
-    const write = (): Promise<boolean> =>
-      writeFileDurably(
-        join(this.folderOf(id), DAMAGED),
-        `${JSON.stringify(withFormatVersion(damage))}\n`,
-      );
-    // Two checks can find the same damage, and their writes would share a temporary file.
-    await this.#damageWrites(write);
+    await BACKUP_DAMAGE.write(this.folderOf(id), damage);
     this.#unsavedDamage.delete(id);
   }
 
@@ -364,7 +354,7 @@ export class BackupCatalogue {
     this.#intactAtMs.set(id, performance.now());
     this.#unsavedDamage.delete(id);
     this.#fileListCache.delete(id);
-    await rm(join(this.folderOf(id), DAMAGED), { force: true });
+    await rm(join(this.folderOf(id), BACKUP_DAMAGE.name), { force: true });
   }
 
   /**
@@ -445,39 +435,22 @@ export class BackupCatalogue {
 
   async #read(id: string): Promise<CataloguedBackup | BrokenBackup> {
     try {
-      const text = await readTextFileIfExists(join(this.folderOf(id), BACKUP_METADATA_FILE));
+      const folder = this.folderOf(id);
+      const text = await readTextFileIfExists(join(folder, BACKUP_METADATA_FILE));
       if (text === null) return { id, problem: `${BACKUP_METADATA_FILE} is missing` };
-      const backup = parseBackupMetadata(text);
-      if (typeof backup === 'string') return { id, problem: `${BACKUP_METADATA_FILE}: ${backup}` };
-      if (backup.id !== id) {
-        return {
-          id,
-          problem: `${BACKUP_METADATA_FILE} describes a different backup (${backup.id})`,
-        };
-      }
-      if (backup.systemIdentifier !== this.systemIdentifier) {
-        return {
-          id,
-          problem: `the backup belongs to a different database system (system identifier ${backup.systemIdentifier})`,
-        };
-      }
-      const damage = this.#unsavedDamage.get(id) ?? (await this.#damageOf(id));
+      const backup = parseExpectedBackup(text, { id, systemIdentifier: this.systemIdentifier });
+      if (typeof backup === 'string') return { id, problem: backup };
+      const damage = this.#unsavedDamage.get(id) ?? (await BACKUP_DAMAGE.read(folder));
       if (damage !== null) return { ...backup, verification: damage };
       // Read the `unverified` marker first, because `recordVerification` removes it only after
       // writing the result.
-      const isUnverified =
-        (await readTextFileIfExists(join(this.folderOf(id), UNVERIFIED_MARKER_FILE))) !== null;
-      const verified = await readTextFileIfExists(join(this.folderOf(id), VERIFIED));
-      if (verified !== null) return { ...backup, verification: parseBackupVerification(verified) };
+      const isUnverified = await pathExists(join(folder, UNVERIFIED_MARKER_FILE));
+      const verification = await BACKUP_VERIFICATION.read(folder);
+      if (verification !== null) return { ...backup, verification };
       return { ...backup, verification: null, ...(isUnverified ? { isUnverified } : {}) };
     } catch (error) {
       return { id, problem: errorMessage(error) };
     }
-  }
-
-  async #damageOf(id: string): Promise<BackupVerification | null> {
-    const text = await readTextFileIfExists(join(this.folderOf(id), DAMAGED));
-    return text === null ? null : parseBackupVerification(text);
   }
 
   async #acquire(

@@ -11,24 +11,18 @@ import { type PeerClient } from '../../adapters/control/peer-client';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { RetryWindow } from '../../adapters/retry-window';
 import { type Backup, type CataloguedBackup } from '../../core/model/types/backup';
-import { parseBackupMetadata } from '../../adapters/stored/backup-metadata';
 import {
   totalFileBytes,
-  validateBackupFileList,
   type BackupFileEntry,
   type BackupFileList,
 } from '../../core/backups/file-list';
 import { errorMessage, OperatingError } from '../../core/base/errors';
-import {
-  BACKUP_METADATA_FILE,
-  BACKUP_FILE_LIST_FILENAME,
-  type BackupCatalogue,
-  type BackupPin,
-} from './catalogue';
+import { BACKUP_FILE_LIST_FILENAME, type BackupCatalogue, type BackupPin } from './catalogue';
 import { verifyFileChecksum } from './checksums';
 import { downloadFile } from './download-file';
-import { parseFileList } from '../../adapters/stored/backup-file-list';
+import { validateBackupFileList, parseFileList } from '../../adapters/stored/backup-file-list';
 import { requireDiskSpace } from './disk-space';
+import { parseExpectedBackup, BACKUP_METADATA_FILE } from '../../adapters/stored/backup-metadata';
 
 export type BackupPeers = Pick<PeerClient, 'listBackupFiles' | 'openBackupFile'>;
 
@@ -234,18 +228,9 @@ export class BackupCopier {
 
   /** Parses a backup's metadata file and checks its backup ID and system identifier. */
   #parseMetadata(id: string, description: string): Backup {
-    const backup = parseBackupMetadata(description);
-    if (typeof backup === 'string') {
-      throw damagedCopyError(`${BACKUP_METADATA_FILE} is invalid: ${backup}`);
-    }
-    if (backup.id !== id) {
-      throw damagedCopyError(`${BACKUP_METADATA_FILE} describes a different backup (${backup.id})`);
-    }
-    if (backup.systemIdentifier !== this.#catalogue.systemIdentifier) {
-      throw damagedCopyError(
-        `the backup belongs to a different database system (system identifier ${backup.systemIdentifier})`,
-      );
-    }
+    const { systemIdentifier } = this.#catalogue;
+    const backup = parseExpectedBackup(description, { id, systemIdentifier });
+    if (typeof backup === 'string') throw damagedCopyError(backup);
     return backup;
   }
 

@@ -3,12 +3,7 @@
  * renamed, swapped with another, closed or dropped at any time.
  */
 import { OperatingError } from '../../core/base/errors';
-
-export interface DumpedDatabase {
-  /** The OID. */
-  readonly folder: string;
-  readonly name: string;
-}
+import { type DumpedDatabase } from '../../adapters/stored/dumped-databases';
 
 export interface DatabaseRow extends DumpedDatabase {
   /** Why the database cannot be dumped, or null if it can. */

@@ -9,7 +9,7 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
-import { syncDirectory, writeFileDurably } from '../../adapters/postgres/durable-files';
+import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { runPostgresClient } from '../../adapters/postgres/clients';
 import { dumpLocalDatabase, watchVerboseDump } from '../../adapters/postgres/dump-guard';
 import { CLOSED_DATABASE, DATABASES_TO_DUMP_SQL } from '../../adapters/postgres/sql';
@@ -26,9 +26,9 @@ import { BACKUP_DATA_DIRECTORY } from './catalogue';
 import { type BackupOutput, type BackupContext } from './backup-context';
 import { assertNoUnloggedRelations, describeStandbyPosition } from './standby-dump';
 import { dumpEachDatabase, type DatabaseRow } from './dump-databases';
+import { DUMPED_DATABASES } from '../../adapters/stored/dumped-databases';
 
 export const DUMP_GLOBALS_FILE = 'globals.sql';
-export const DUMP_DATABASE_LIST_FILE = 'databases.json';
 const TIMEOUT_MS = 10_000;
 
 /**
@@ -74,10 +74,7 @@ export async function writeDump(directory: string, context: BackupContext): Prom
   const dumped = seen.flatMap(({ folder, name, lacking }) =>
     lacking === null ? { folder, name } : [],
   );
-  await writeFileDurably(
-    join(data, DUMP_DATABASE_LIST_FILE),
-    `${JSON.stringify(dumped, null, 2)}\n`,
-  );
+  await DUMPED_DATABASES.write(data, dumped);
   await syncDirectory(data);
   const remark = describeOmissions(seen, standby);
   return {

@@ -15,8 +15,9 @@ import {
 import { summarizeBackup } from '../../core/backups/backup';
 import { errorMessage, OperatingError } from '../../core/base/errors';
 import { type WorkerRunContext } from '../workers/worker';
-import { BACKUP_METADATA_FILE, type BackupCatalogue } from './catalogue';
+import { type BackupCatalogue } from './catalogue';
 import { findChecksumMismatch } from './checksums';
+import { BACKUP_METADATA_FILE } from '../../adapters/stored/backup-metadata';
 
 /** A marker file in the backup's directory that lets a pending check survive a restart. */
 const SUSPECT = 'suspect';

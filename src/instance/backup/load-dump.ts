@@ -33,11 +33,11 @@ import { OperatingError } from '../../core/base/errors';
 import { type ServerEnvironment } from '../../core/databases/settings';
 import { type Reason } from '../../core/base/reasons';
 import { BACKUP_DATA_DIRECTORY, type BackupCatalogue } from './catalogue';
-import { DUMP_DATABASE_LIST_FILE, DUMP_GLOBALS_FILE } from './dump';
-import { type DumpedDatabase } from './dump-databases';
+import { DUMP_GLOBALS_FILE } from './dump';
 import { explainBackupFailure } from './failures';
 import { dropRestoredSubscriptions } from './load-replication';
 import { restoreDatabase } from './restore-database';
+import { DUMPED_DATABASES } from '../../adapters/stored/dumped-databases';
 
 export interface DumpLoadOptions {
   readonly catalogue: BackupCatalogue;
@@ -114,8 +114,7 @@ async function findDatabaseFolder(
   { database }: DumpLoadInstruction,
   refuse: (code: Reason, because: string) => never,
 ): Promise<string> {
-  const text = await readTextFileIfExists(join(data, DUMP_DATABASE_LIST_FILE));
-  const databases = text === null ? [] : (JSON.parse(text) as readonly DumpedDatabase[]);
+  const databases = (await DUMPED_DATABASES.read(data)) ?? [];
   const found = databases.find(({ name }) => name === database);
   if (found !== undefined) return join(data, found.folder);
   const names = databases.map(({ name }) => name).join(', ');

@@ -6,9 +6,10 @@ import { type Readable } from 'node:stream';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { isSafeRelativePath } from '../../core/backups/names';
 import { type FileListScope, type BackupFileList } from '../../core/backups/file-list';
-import { BACKUP_METADATA_FILE, BACKUP_FILE_LIST_FILENAME, type BackupCatalogue } from './catalogue';
+import { BACKUP_FILE_LIST_FILENAME, type BackupCatalogue } from './catalogue';
 import { verifyChecksumWhileStreaming } from './checksums';
 import { hashFiles } from './list-files';
+import { BACKUP_METADATA_FILE } from '../../adapters/stored/backup-metadata';
 
 export interface BackupFileHandle {
   readonly bytes: number;

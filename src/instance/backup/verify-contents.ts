@@ -3,10 +3,7 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { locateOwnProgram } from '../../adapters/child-process/own-program';
 import { runProgram } from '../../adapters/postgres/programs';
-import {
-  TABLESPACE_MAP_FILE,
-  TABLESPACE_LOCATIONS_FILE,
-} from '../../adapters/postgres/tablespaces';
+import { TABLESPACE_MAP_FILE } from '../../adapters/postgres/tablespaces';
 import { type BackupWalRange } from '../../core/model/types/backup';
 import { errorMessage, OperatingError } from '../../core/base/errors';
 import { along } from '../../core/postgres/position';
@@ -15,6 +12,7 @@ import { createTarExtractor } from './extract-tar';
 import { summarizeProgramErrors } from './failures';
 import { readManifestWalRanges } from './manifest-file';
 import type { TarInspection } from './verify-tar-program';
+import { TABLESPACE_LOCATIONS } from '../../adapters/stored/tablespace-locations';
 
 interface Options {
   readonly binDirectory: string;
@@ -25,7 +23,7 @@ interface Options {
  * pg_verifybackup must ignore these files, because unpacking replaces the tablespace map with
  * pgswarm's own list of tablespace locations.
  */
-const IGNORE_ARGUMENTS = [TABLESPACE_MAP_FILE, TABLESPACE_LOCATIONS_FILE].map(
+const IGNORE_ARGUMENTS = [TABLESPACE_MAP_FILE, TABLESPACE_LOCATIONS.name].map(
   (name) => `--ignore=${name}`,
 );
 

@@ -20,12 +20,12 @@ import { errorMessage, OperatingError } from '../../core/base/errors';
 import { MAIN_CONFIG_FILE, HBA_FILE, type ServerEnvironment } from '../../core/databases/settings';
 import { renderScratchServerHba } from '../../core/backups/restore/scratch-settings';
 import { BACKUP_DATA_DIRECTORY, type BackupCatalogue, type StoredBackup } from './catalogue';
-import { DUMP_DATABASE_LIST_FILE, DUMP_GLOBALS_FILE } from './dump';
-import { type DumpedDatabase } from './dump-databases';
+import { DUMP_GLOBALS_FILE } from './dump';
 import { MAX_ERROR_SUMMARY_LENGTH, summarizeProgramErrors } from './failures';
 import { requireDiskSpace } from './disk-space';
 import { restoreDatabase } from './restore-database';
 import { TemporaryServer } from '../postgres/temporary-server';
+import { DUMPED_DATABASES, type DumpedDatabase } from '../../adapters/stored/dumped-databases';
 
 export interface VerifyDumpOptions {
   readonly catalogue: BackupCatalogue;
@@ -150,14 +150,14 @@ async function withServer(
 
 async function restoreAll(scratchRestore: ScratchRestore): Promise<string | null> {
   const { data, address } = scratchRestore;
-  const text = (await readTextFileIfExists(join(data, DUMP_DATABASE_LIST_FILE))) ?? '[]';
+  const dumped = (await DUMPED_DATABASES.read(data)) ?? [];
   const refused = await restoreGlobals(scratchRestore);
   if (refused !== null) return `${DUMP_GLOBALS_FILE}: ${refused}`;
   await withLocalConnection(address, (connection) =>
     connection.query('drop database postgres', { timeoutMs: TIMEOUT_MS }),
   );
   // Restore template1 last, so that the other databases do not inherit its contents.
-  const databases = (JSON.parse(text) as readonly DumpedDatabase[]).toSorted(
+  const databases = dumped.toSorted(
     (a, b) => Number(a.name === 'template1') - Number(b.name === 'template1'),
   );
   for (const database of databases) {

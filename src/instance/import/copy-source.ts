@@ -45,7 +45,7 @@ import { type ImportSpec } from '../../core/model/types/import';
 import { quoteSqlIdentifier } from '../../core/databases/declared';
 import { requireDiskSpace } from '../backup/disk-space';
 import { copyDatabase, rehearseSchema, type CopyContext } from './copy-database';
-import { writeImportManifest, type FollowedSource } from '../../adapters/stored/import-manifest';
+import { IMPORT_MANIFEST, type FollowedSource } from '../../adapters/stored/import-manifest';
 import { type SourceAccess } from './source-access';
 import { findSourceChanges, type CopiedSnapshot } from './source-changes';
 import { withStagingServer } from './staging-server';
@@ -100,11 +100,11 @@ export async function copySource(options: CopySourceOptions): Promise<void> {
       const sourceChange = spec.follow
         ? null
         : await describeSourceChange(options, source, context, databases);
-      await writeImportManifest(directory, {
-        ...(sourceChange === null ? {} : { sourceChange }),
+      await IMPORT_MANIFEST.write(directory, {
+        sourceChange,
         notes: [...notes, ...skipped, ...describeSkippedGrants([...grants]), ...found],
-        ...(outdated.length === 0 ? {} : { outdatedColumns: truncateNames(outdated) }),
-        ...(spec.follow ? { followed: describeFollowed(source, databases, options) } : {}),
+        outdatedColumns: outdated.length === 0 ? null : truncateNames(outdated),
+        followed: spec.follow ? describeFollowed(source, databases, options) : null,
       });
     });
   } catch (error) {
@@ -303,7 +303,7 @@ const describeFollowed = (
     fingerprint,
     excluded: { schemas: excluded.schemas, extensions: excluded.extensions },
   })),
-  ...(spec.databases === undefined ? { knownDatabases: source.connectable } : {}),
+  knownDatabases: spec.databases === undefined ? source.connectable : null,
 });
 
 async function removeReplicationObjects(

@@ -39,7 +39,6 @@ import { waitForStandbys } from '../../adapters/postgres/import/standbys';
 import { restoreReferenceChecks } from '../../adapters/postgres/import/suspended-options';
 import { buildScramVerifier } from '../../adapters/postgres/scram';
 import { OperatingError } from '../../core/base/errors';
-import { NO_EXCLUSIONS } from '../../core/migration/import/exclusions';
 import { listSome } from '../../core/migration/import/obstacles';
 import { buildImportedPasswordStatements } from '../../core/migration/import/role-statements';
 import { type SourceDatabase } from '../../core/migration/import/source';
@@ -129,7 +128,7 @@ async function verifyDatabase(
     throw new OperatingError('refused', 'ImportDiffers', describeRollback(database.database));
   }
   const hash = await chooseRowHash(source, target);
-  const all = await source.query<ComparedTable>(TABLES_SQL, [database.excluded ?? NO_EXCLUSIONS]);
+  const all = await source.query<ComparedTable>(TABLES_SQL, [database.excluded]);
   const rows = await source.query<{ name: string }>(PUBLISHED_TABLES_SQL, [database.name]);
   const published = new Set(rows.map(({ name }) => name));
   const tables = all.filter(({ name }) => published.has(name));
@@ -197,10 +196,10 @@ async function isMissingFromCopy(
   database: SourceDatabase,
 ): Promise<boolean> {
   const { name, canConnect } = database;
-  if (!canConnect || knownDatabases === undefined) return false;
+  if (!canConnect || knownDatabases === null) return false;
   if (!knownDatabases.includes(name)) return true;
   const wasEmpty = name === 'postgres' && databases.every((each) => each.database !== name);
-  if (!wasEmpty || exclusions === undefined) return false;
+  if (!wasEmpty || exclusions === null) return false;
   const source = await sessions.openSource(address, name);
   const { isEmpty } = await inspectDatabase(source, database, exclusions);
   source.close();
@@ -210,7 +209,7 @@ async function isMissingFromCopy(
 /** Copies the passwords again, and checks for databases that were created after the copy. */
 async function syncGlobals(context: SourceContext): Promise<void> {
   const { sessions, address, machine, followed } = context;
-  const { keepsMd5Passwords = false } = followed;
+  const { keepsMd5Passwords } = followed;
   // Use the same databases as the copy did, because their encodings determine how names are read.
   const source = await sessions.openSource(address, address.database);
   const target = await sessions.openTarget(machine, 'template1');
@@ -314,7 +313,7 @@ async function drain(database: PreparedDatabase): Promise<void> {
   await finishLateCopy({ ...database, differing });
   // A view that was refreshed earlier may have been computed from the differing rows.
   await refreshViews(database, differing.length > 0);
-  const sequences = await readSequences(source, database.excluded ?? NO_EXCLUSIONS);
+  const sequences = await readSequences(source, database.excluded);
   for (let from = 0; from < sequences.length; from += SEQUENCES_PER_QUERY) {
     await target.query(
       'select setval(name::regclass, value::int8, is_called) from json_to_recordset($1) s (name text, value text, is_called bool)',

@@ -44,7 +44,7 @@ import {
 } from './following';
 import { forceCutover } from './forced-cutover';
 import { LeftoverImportGuard } from './leftover-guard';
-import { readImportManifest, writeImportManifest } from '../../adapters/stored/import-manifest';
+import { IMPORT_MANIFEST, readImportManifest } from '../../adapters/stored/import-manifest';
 import { SchemaMonitor } from './schema-monitor';
 import {
   openSourceAccess,
@@ -287,17 +287,18 @@ export class Importer implements InstanceComponent {
     const { environment, machine } = this.#options;
     if (order.kind === 'cutover') this.#attemptedCutover = order.id;
     const directory = dataDirectory(environment.dataVolume);
-    const { followed, sourceChange, ...findings } = await readImportManifest(directory);
-    this.#findings = findings;
-    if (sourceChange !== undefined && order.kind !== 'cancel') {
+    const manifest = await readImportManifest(directory);
+    const { followed, sourceChange, notes, outdatedColumns } = manifest;
+    this.#findings = { notes, ...(outdatedColumns && { outdatedColumns }) };
+    if (sourceChange !== null && order.kind !== 'cancel') {
       if (order.kind !== 'finish') {
         await this.#holdOutdatedCopy(order, sourceChange, signal);
         return;
       }
       // A rolled-back state record must not close the cluster again.
-      await writeImportManifest(directory, findings);
+      await IMPORT_MANIFEST.write(directory, { ...manifest, sourceChange: null });
     }
-    const local = followed === undefined ? null : { sessions, machine, followed };
+    const local = followed === null ? null : { sessions, machine, followed };
     if (local === null) {
       this.#isCutOver = true;
       this.#publish(order, COMPLETE);

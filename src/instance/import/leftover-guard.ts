@@ -61,7 +61,7 @@ export class LeftoverImportGuard {
     if (duty?.isDue !== true) return;
     const { followed } = await readImportManifest(this.#directory);
     this.#hasLeftover = await SessionFactory.use(signal, async (sessions) => {
-      if (followed === undefined) return false;
+      if (followed === null) return false;
       const context = { sessions, machine: this.#machine, followed };
       if (duty.kind === 'check') return await hasSubscriptions(context);
       // A standby that missed the end of an import can still be promoted, and then receives no order.

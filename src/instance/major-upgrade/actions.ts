@@ -32,7 +32,6 @@ import { rejectUnsupportedObjects } from './databases';
 import {
   beginConversion,
   installUpgradedData,
-  readUpgradeJournal,
   releaseKeptData,
   resumeUpgradeSteps,
   revertToKeptData,
@@ -58,6 +57,7 @@ import {
 } from '../../adapters/postgres/tablespaces';
 import { rename } from 'node:fs/promises';
 import { recordCarriedRelations } from './carried-relations';
+import { UPGRADE_JOURNAL } from '../../adapters/stored/major-upgrade';
 
 type AttemptOrder = Extract<MajorUpgradeOrder, { step: 'prepare' | 'convert' }>;
 
@@ -245,7 +245,7 @@ async function replace(context: ActionContext, from: Upstream, signal: AbortSign
   const { cluster, server, dataVolume } = environment;
   const { volume, markers } = state.values;
   if (volume.kind !== 'tagged') return;
-  if ((await readUpgradeJournal(dataVolume))?.after === from.systemIdentifier) {
+  if ((await UPGRADE_JOURNAL.read(dataVolume))?.after === from.systemIdentifier) {
     await completeInterruptedSteps(context);
     return;
   }

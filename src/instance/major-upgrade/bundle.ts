@@ -15,8 +15,8 @@ import {
   planStandbyLinks,
   type UpgradedEntry,
 } from '../../core/migration/major-upgrade/relation-files';
-import { readUpgradeJournal } from './volume';
 import { syncFile } from '../../adapters/postgres/durable-files';
+import { UPGRADE_JOURNAL } from '../../adapters/stored/major-upgrade';
 
 /** Lists the linked relations. It exists in a data directory only during packing and unpacking. */
 const RELATIONS_FILE = 'pgswarm-relations.json';
@@ -84,7 +84,7 @@ export async function openBundle(
   volume: string,
   id: string,
 ): Promise<{ readonly bytes: number; readonly stream: Readable } | null> {
-  if ((await readUpgradeJournal(volume))?.conversion?.id !== id) return null;
+  if ((await UPGRADE_JOURNAL.read(volume))?.conversion?.id !== id) return null;
   const found = await stat(bundlePath(volume)).catch(fallbackIfNotFound(null));
   return found === null
     ? null

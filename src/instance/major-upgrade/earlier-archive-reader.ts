@@ -13,7 +13,7 @@ import {
   type EarlierArchiveContents,
   type EarlierArchiveFile,
 } from '../../core/backups/earlier-systems/archive-files';
-import { assertSupportedArchiveFormat } from '../../adapters/stored/archive-format';
+import { ARCHIVE_FORMAT } from '../../adapters/stored/archive-format';
 import { BackupCatalogue, type BackupCatalogueOptions } from '../backup/catalogue';
 import { BackupSender, openInside, type BackupFileHandle } from '../backup/sender';
 import { BackupIntegrityChecker } from '../backup/integrity';
@@ -39,7 +39,8 @@ export class EarlierArchiveReader implements EarlierArchivePort {
 
   async contents(): Promise<EarlierArchiveContents> {
     const { directory } = this.#catalogue;
-    await assertSupportedArchiveFormat(directory);
+    // This throws if the format is too new.
+    await ARCHIVE_FORMAT.read(directory);
     const wal = (await listNames(join(directory, 'wal'))).map((name) => `wal/${name}`);
     const folders: Record<string, number> = {};
     for (const folder of [...wal, ...(await listNames(directory))].filter(isCopiedFolder)) {

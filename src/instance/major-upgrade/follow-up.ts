@@ -17,12 +17,12 @@ import { refreshStatistics, updateExtensions } from './databases';
 import { releaseKeptData } from './volume';
 import { UndoCopier } from './undo-copier';
 import { rebuildOutdatedIndexes } from '../../adapters/postgres/outdated-objects';
-import { readCarriedRelations } from './carried-relations';
 import { listEarlierBackups, storeSystemChanges } from './earlier-archives';
 import { EarlierArchiveCopier, type EarlierArchiveCopierOptions } from './earlier-archive-copier';
 import { KeptDataMonitor } from './kept-data-monitor';
 import { checkpointOnce } from '../postgres/checkpoint';
 import { type EarlierArchiveExpiry } from '../retention/earlier-archive-expiry';
+import { CARRIED_RELATIONS } from '../../adapters/stored/major-upgrade';
 
 type Dependencies = ActionDependencies<
   'archive' | 'environment' | 'log' | 'machine' | 'postgres' | 'programs' | 'state'
@@ -77,7 +77,7 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
       maxBackoffMs: REBUILD_RETRY_MS,
       isEnabled: () => this.#isRebuildDue,
       run: async (work) => {
-        const carried = await readCarriedRelations(
+        const carried = await CARRIED_RELATIONS.read(
           dataDirectory(dependencies.environment.dataVolume),
         );
         if (carried !== null) await rebuildOutdatedIndexes(dependencies.machine, carried, work);

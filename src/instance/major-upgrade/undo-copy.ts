@@ -39,7 +39,7 @@ import { findWalDamage } from '../backup/verify-contents';
 import { writeStandbySignal } from '../postgres/data-directory';
 import { measureDirectorySize, requireDataVolumeSpace } from '../rejoin/disk-space';
 import { dataDirectory } from '../volume/volume';
-import { readUpgradeJournal } from './volume';
+import { UPGRADE_JOURNAL } from '../../adapters/stored/major-upgrade';
 
 type Dependencies = ActionDependencies<'archive' | 'environment' | 'machine'>;
 
@@ -167,7 +167,7 @@ export async function findUndoWalDamage(
   { environment: { dataVolume }, programs }: ActionDependencies<'environment' | 'programs'>,
   signal: AbortSignal,
 ): Promise<string | null> {
-  const journal = await readUpgradeJournal(dataVolume);
+  const journal = await UPGRADE_JOURNAL.read(dataVolume);
   if (journal?.end === undefined || journal.phase !== 'swapped' || !needsUndoCopy(journal)) {
     return null;
   }

@@ -6,19 +6,13 @@ import { readdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathExists } from '../../adapters/files/missing';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
-import {
-  readTextFileIfExists,
-  removeFileDurably,
-  syncDirectory,
-  writeFileDurably,
-} from '../../adapters/postgres/durable-files';
+import { removeFileDurably, syncDirectory } from '../../adapters/postgres/durable-files';
 import {
   moveTablespacesIntoDataDirectory,
   moveTablespacesToLocations,
   removeLaterTablespaceVersions,
 } from '../../adapters/postgres/tablespaces';
 import { OperatingError } from '../../core/base/errors';
-import { stripFormatVersion, withFormatVersion } from '../../adapters/stored/format-version';
 import {
   describeKeptData,
   nextUpgradeFileStep,
@@ -28,22 +22,17 @@ import {
   needsUndoCopy,
 } from '../../core/migration/major-upgrade/journal';
 import { type KeptDataReport } from '../../core/model/protocol/major-upgrade';
-import { updateTagFile } from '../../adapters/stored/volume-tag';
+import { updateVolumeTag } from '../../adapters/stored/volume-tag';
 import { runProgram } from '../../adapters/postgres/programs';
+import { UPGRADE_JOURNAL } from '../../adapters/stored/major-upgrade';
 
 /** The marker files that describe `pgdata`, and do not apply to its replacement. */
 const DATA_MARKERS: readonly string[] = ['rewinding', 'stray', 'primary-term'];
 /** Guards against an endless loop. The longest valid sequence has nine steps. */
 const MAX_STEPS = 20;
 
-export async function readUpgradeJournal(volume: string): Promise<UpgradeJournal | null> {
-  const text = await readTextFileIfExists(join(volume, NAMES.journal));
-  if (text === null) return null;
-  return stripFormatVersion(JSON.parse(text) as UpgradeJournal, `could not read ${NAMES.journal}`);
-}
-
 export async function readKeptData(volume: string): Promise<KeptDataReport | null> {
-  const journal = await readUpgradeJournal(volume);
+  const journal = await UPGRADE_JOURNAL.read(volume);
   return journal === null ? null : describeKeptData(journal, await readdir(volume));
 }
 
@@ -60,7 +49,7 @@ async function measureUndoCopy(volume: string): Promise<string> {
 
 /** Unlike `readKeptData`, this also notices that files of the undo copy were deleted or truncated. */
 export async function canRevertToKeptData(volume: string): Promise<boolean> {
-  const journal = await readUpgradeJournal(volume);
+  const journal = await UPGRADE_JOURNAL.read(volume);
   if (journal === null || !describeKeptData(journal, await readdir(volume)).canRevert) return false;
   return !needsUndoCopy(journal) || journal.undoSize === (await measureUndoCopy(volume));
 }
@@ -68,7 +57,7 @@ export async function canRevertToKeptData(volume: string): Promise<boolean> {
 /** Completes any interrupted steps. */
 export async function resumeUpgradeSteps(volume: string): Promise<void> {
   for (let count = 0; count < MAX_STEPS; count += 1) {
-    const journal = await readUpgradeJournal(volume);
+    const journal = await UPGRADE_JOURNAL.read(volume);
     const step = nextUpgradeFileStep(await readdir(volume), journal?.phase ?? null);
     if (step === null) return;
     await executeStep(volume, step, journal);
@@ -83,7 +72,7 @@ export async function resumeUpgradeSteps(volume: string): Promise<void> {
 export async function beginConversion(volume: string, before: string): Promise<void> {
   await requireNoKeptData(volume);
   const journal = { before, after: before, hasRun: false, isIndependent: false };
-  await writeJournal(volume, { ...journal, phase: 'reverting' });
+  await UPGRADE_JOURNAL.write(volume, { ...journal, phase: 'reverting' });
 }
 
 /** Makes the synced staging directory the data directory, and keeps the previous one. */
@@ -97,26 +86,26 @@ export async function installUpgradedData(
   await executeStep(volume, { kind: 'rename', from: 'staging', to: 'upgraded' }, null);
   const size =
     journal.undoWalBytes === undefined ? {} : { undoSize: await measureUndoCopy(volume) };
-  await writeJournal(volume, { ...journal, ...size, phase: 'swapping' });
+  await UPGRADE_JOURNAL.write(volume, { ...journal, ...size, phase: 'swapping' });
   await resumeUpgradeSteps(volume);
 }
 
 /** Call this before starting PostgreSQL, which invalidates a linked old data directory. */
 export async function markUpgradedDataUsed(volume: string): Promise<void> {
-  const journal = await readUpgradeJournal(volume);
-  if (journal?.hasRun === false) await writeJournal(volume, { ...journal, hasRun: true });
+  const journal = await UPGRADE_JOURNAL.read(volume);
+  if (journal?.hasRun === false) await UPGRADE_JOURNAL.write(volume, { ...journal, hasRun: true });
 }
 
 /** Reinstates the kept data directory. The discarded one is left in the staging directory. */
 export async function revertToKeptData(volume: string): Promise<void> {
   await resumeUpgradeSteps(volume);
-  const journal = await readUpgradeJournal(volume);
+  const journal = await UPGRADE_JOURNAL.read(volume);
   if (journal === null) return;
   if (!(await canRevertToKeptData(volume))) {
     const message = `could not return to the data from before the major upgrade: it is missing or no longer usable`;
     throw new OperatingError('refused', 'OldDataUnusable', message);
   }
-  await writeJournal(volume, {
+  await UPGRADE_JOURNAL.write(volume, {
     ...journal,
     phase: needsUndoCopy(journal) ? 'unlinking' : 'reverting',
   });
@@ -131,8 +120,9 @@ export async function setDiscardedDataAside(volume: string): Promise<void> {
 }
 
 export async function releaseKeptData(volume: string): Promise<void> {
-  const journal = await readUpgradeJournal(volume);
-  if (journal?.phase === 'swapped') await writeJournal(volume, { ...journal, phase: 'releasing' });
+  const journal = await UPGRADE_JOURNAL.read(volume);
+  if (journal?.phase === 'swapped')
+    {await UPGRADE_JOURNAL.write(volume, { ...journal, phase: 'releasing' });}
   await resumeUpgradeSteps(volume);
 }
 
@@ -154,9 +144,9 @@ async function executeStep(
   } else if (step.kind === 'remove') await removeLargeTree(join(volume, NAMES[step.name]));
   else if (step.kind === 'finish-swap' && journal !== null) {
     await adoptDataDirectory(volume, journal.after);
-    await writeJournal(volume, { ...journal, phase: 'swapped' });
+    await UPGRADE_JOURNAL.write(volume, { ...journal, phase: 'swapped' });
   } else if (step.kind === 'begin-revert' && journal !== null) {
-    await writeJournal(volume, { ...journal, phase: 'reverting' });
+    await UPGRADE_JOURNAL.write(volume, { ...journal, phase: 'reverting' });
   } else {
     if (step.kind === 'finish-revert' && journal !== null) await finishRevert(volume, journal);
     await removeFileDurably(join(volume, NAMES.journal));
@@ -179,10 +169,5 @@ async function finishRevert(volume: string, { before, after }: UpgradeJournal): 
 async function adoptDataDirectory(volume: string, systemIdentifier: string): Promise<void> {
   await moveTablespacesToLocations(join(volume, NAMES.data));
   for (const name of DATA_MARKERS) await removeFileDurably(join(volume, name));
-  await updateTagFile(volume, { systemIdentifier });
-}
-
-async function writeJournal(volume: string, journal: UpgradeJournal): Promise<void> {
-  const text = `${JSON.stringify(withFormatVersion(journal), null, 2)}\n`;
-  await writeFileDurably(join(volume, NAMES.journal), text);
+  await updateVolumeTag(volume, { systemIdentifier });
 }

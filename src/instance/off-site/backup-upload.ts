@@ -8,12 +8,12 @@ import { STALL_NOTICE_MS } from '../../core/base/remaining-time';
 import { BACKUP_METADATA_PREFIX, BACKUPS_PREFIX } from '../../core/backups/off-site/items';
 import { UPLOAD_PART_SIZE_BYTES } from '../../core/backups/off-site/parts';
 import { type BackupManager } from '../backup/backups';
-import { BACKUP_METADATA_FILE } from '../backup/catalogue';
 import { MAX_CONCURRENT_PART_UPLOADS, MultipartUploader } from './item-writer';
 import { type OffSiteLocation } from './location';
 import { type TransferRunContext } from './pacing';
 import { packBackupStream } from './packed-backup';
 import { EarlyBackupUploader } from './early-upload';
+import { BACKUP_METADATA_FILE } from '../../adapters/stored/backup-metadata';
 
 export interface BackupUploaderOptions {
   readonly location: OffSiteLocation;

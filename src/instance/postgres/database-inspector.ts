@@ -11,9 +11,10 @@ import { workerInterval } from '../workers/interval';
 import { type Worker, type WorkerRunContext } from '../workers/worker';
 import { RoleSchedule } from './role-schedule';
 import { findOutdatedObjects } from '../../adapters/postgres/outdated-objects';
-import { readCarriedRelations, recordCarriedRelations } from '../major-upgrade/carried-relations';
+import { recordCarriedRelations } from '../major-upgrade/carried-relations';
 import { type CarriedRelations } from '../../core/migration/major-upgrade/release-steps';
 import { type UpgradeCluster } from '../../adapters/postgres/pg-upgrade';
+import { CARRIED_RELATIONS } from '../../adapters/stored/major-upgrade';
 
 const POLL_MS = 1000;
 const INITIAL_DELAY_MS = workerInterval(5000);
@@ -86,7 +87,7 @@ export class DatabaseInspector implements Worker {
   /** Version 0.3.0 recorded nothing at an upgrade, so every relation counts as carried over. */
   async #findCarriedRelations(signal: AbortSignal): Promise<CarriedRelations | null> {
     const { state, directory } = this.#options;
-    const recorded = await readCarriedRelations(directory);
+    const recorded = await CARRIED_RELATIONS.read(directory);
     const from = state.values.assignment?.upgradeFollowUp?.unrecordedFrom;
     if (recorded !== null || from === undefined) return recorded;
     return await recordCarriedRelations(this.#options, from, signal);

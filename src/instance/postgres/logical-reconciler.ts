@@ -23,13 +23,13 @@ import {
   type LogicalReplicationReport,
   type LogicalReplicationSettings,
 } from '../../core/model/protocol';
-import { readInheritedSubscriptions } from '../restore/inherited-subscriptions';
 import { type LocalState } from '../local-state';
 import { readPasswordSecrets, type Passwords } from './password-secrets';
 import { type LocalPostgres } from './local-postgres';
 import { workerInterval } from '../workers/interval';
 import { type Worker } from '../workers/worker';
 import { MAX_LISTED_NAMES } from '../../core/postgres/contents';
+import { INHERITED_SUBSCRIPTIONS } from '../../adapters/stored/inherited-subscriptions';
 
 const POLL_INTERVAL_MS = 500;
 const RECONCILE_INTERVAL_MS = workerInterval(10_000);
@@ -160,7 +160,7 @@ export class LogicalReplicationReconciler implements Worker {
     const { passwords, problems } = await this.#passwords(desired);
     const subscribed = await ensureSubscriptions(subscriber, {
       subscriptions: desired.subscriptions,
-      inherited: await readInheritedSubscriptions(this.#options.directory),
+      inherited: (await INHERITED_SUBSCRIPTIONS.read(this.#options.directory))?.subscriptions ?? [],
       isSynchronous: desired.isSynchronous === true,
       passwordOf: (secret) => passwords.get(secret) ?? null,
       getRecentError: (name) => postgres.subscriptionErrors.getRecentError(name, performance.now()),

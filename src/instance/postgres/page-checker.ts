@@ -5,11 +5,9 @@
  * has found, because a crash resets its own count.
  */
 import { endianness } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Log } from '../../adapters/log';
 import { checkPages, listRelationFiles } from '../../adapters/postgres/data-pages';
-import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import {
   withLocalConnection,
   type LocalPostgresAddress,
@@ -22,8 +20,7 @@ import { type Worker, type WorkerRunContext } from '../workers/worker';
 import { type IncidentLog } from './incident-log';
 import { RoleSchedule } from './role-schedule';
 import { describeDamagedPages, type PageAddress } from '../../core/databases/activity/corruption';
-
-export const PAGE_CHECK_FILE = 'pgswarm-page-check.json';
+import { PAGE_CHECK, type PageCheckState } from '../../adapters/stored/page-check';
 
 const FIRST_PASS_AFTER_MS = 3_600_000;
 const BETWEEN_PASSES_MS = 7 * 24 * 3_600_000;
@@ -40,13 +37,6 @@ const START: PageAddress = { file: '', page: 0 };
 /** A server that was built with other sizes, or that has no checksums, cannot be checked. */
 const IS_CHECKABLE = `select where current_setting('data_checksums') = 'on'
   and current_setting('block_size') = '${PAGE_BYTES}' and current_setting('segment_size') = '1GB'`;
-
-interface PageCheckState {
-  /** When the next pass begins, in milliseconds since the epoch. */
-  readonly dueAtMs: number;
-  readonly next: PageAddress;
-  readonly damaged: readonly PageAddress[];
-}
 
 export interface PageCheckerOptions {
   readonly postgres: { readonly report: PostgresReport; readonly incidents: IncidentLog };
@@ -94,21 +84,19 @@ export class PageChecker implements Worker {
     this.#state = after;
     this.#schedule.dueIn(Date.now() < after.dueAtMs ? RECHECK_INTERVAL_MS : 0);
     if (after === before || !this.isEnabled()) return;
-    await writeFileDurably(join(this.#options.directory, PAGE_CHECK_FILE), JSON.stringify(after));
+    await PAGE_CHECK.write(this.#options.directory, after);
   }
 
   async #load(): Promise<PageCheckState> {
     const { directory, log } = this.#options;
-    const text = await readTextFileIfExists(join(directory, PAGE_CHECK_FILE));
-    if (text === null) {
-      return { dueAtMs: Date.now() + FIRST_PASS_AFTER_MS, next: START, damaged: [] };
-    }
     try {
-      const { dueAtMs, next, damaged } = JSON.parse(text) as PageCheckState;
-      const latestMs = Date.now() + BETWEEN_PASSES_MS;
-      return { dueAtMs: Math.min(dueAtMs, latestMs), next, damaged: [...damaged] };
+      const state = await PAGE_CHECK.read(directory);
+      return state === null
+        ? { dueAtMs: Date.now() + FIRST_PASS_AFTER_MS, next: START, damaged: [] }
+        : { ...state, dueAtMs: Math.min(state.dueAtMs, Date.now() + BETWEEN_PASSES_MS) };
     } catch (error) {
-      log.warn(`Ignoring the damaged file ${PAGE_CHECK_FILE}`, { error: errorMessage(error) });
+      if (!(error instanceof SyntaxError)) throw error;
+      log.warn(`Ignoring the damaged file ${PAGE_CHECK.name}`, { error: errorMessage(error) });
       return { dueAtMs: 0, next: START, damaged: [] };
     }
   }

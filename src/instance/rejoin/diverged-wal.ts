@@ -17,29 +17,21 @@ import {
   type DivergedWalSummary,
   type WalDumpSource,
 } from '../../adapters/postgres/diverged-wal';
-import {
-  readTextFileIfExists,
-  syncDirectory,
-  writeFileDurably,
-} from '../../adapters/postgres/durable-files';
+import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { listSegmentFiles, type SegmentFileUsage } from '../../core/backups/archive/wal-files';
 import {
   timelineRangesAfterFork,
   timelineHistoryFileName,
   type ForkPoint,
 } from '../../core/postgres/timelines';
-import {
-  unsupportedFormatReason,
-  stripFormatVersion,
-  withFormatVersion,
-} from '../../adapters/stored/format-version';
 import { along, latestPosition, positionAt } from '../../core/postgres/position';
 import { type SyncOverride, type WalDivergence } from '../../core/model/protocol';
 import { divergedWalDirectory } from '../volume/volume';
 import { type LocalWalState } from './compare';
 import { requireDataVolumeSpace } from './disk-space';
+import { DIVERGENCE } from '../../adapters/stored/divergence';
+import { OperatingError } from '../../core/base/errors';
 
-const LOSS = 'loss.json';
 const UNFINISHED = 'unfinished';
 /** A user who examines the saved WAL may leave other files beside these folders. */
 const FOLDER_NAME = /-tl\d+-[0-9A-F]+-[0-9A-F]+$/;
@@ -119,11 +111,12 @@ export async function readLatestDivergence(volume: string): Promise<WalDivergenc
     .filter((name) => FOLDER_NAME.test(name))
     .toSorted()
     .at(-1);
-  const text = newest === undefined ? null : await readTextFileIfExists(join(folder, newest, LOSS));
-  if (text === null) return null;
-  const value = JSON.parse(text) as WalDivergence;
-  // The record is only informational, so a newer format is ignored rather than treated as an error.
-  return unsupportedFormatReason(value) === null ? stripFormatVersion(value, LOSS) : null;
+  if (newest === undefined) return null;
+  return await DIVERGENCE.read(join(folder, newest)).catch((error: unknown) => {
+    // The record is only informational, so a newer format is ignored rather than treated as an error.
+    if (error instanceof OperatingError && error.code === 'FormatTooNew') return null;
+    throw error;
+  });
 }
 
 async function writeFolder(
@@ -152,10 +145,7 @@ async function writeFolder(
     await copyFile(join(own.walDirectory, history), join(unfinished, history));
     await syncFile(join(unfinished, history));
   }
-  await writeFileDurably(
-    join(unfinished, LOSS),
-    `${JSON.stringify(withFormatVersion(divergence), null, 2)}\n`,
-  );
+  await DIVERGENCE.write(unfinished, divergence);
   await rename(unfinished, join(folder, name));
   await syncDirectory(folder);
 }

@@ -19,7 +19,6 @@ import {
 } from '../../adapters/postgres/tablespaces';
 import { parseWalFileName } from '../../core/backups/archive/wal-files';
 import { OperatingError } from '../../core/base/errors';
-import { stripFormatVersion, withFormatVersion } from '../../adapters/stored/format-version';
 import {
   nextRestoreStep,
   RESTORE_FILE_NAMES,
@@ -29,28 +28,16 @@ import {
 } from '../../core/backups/restore/in-place';
 import { extractHotStandbyLimits } from '../../core/backups/restore/in-place-settings';
 import { RESTORE_CONFIG_FILE } from '../../core/databases/settings';
+import { RESTORE_JOURNAL } from '../../adapters/stored/restore-journal';
 
 const RECOVERY_SIGNAL = 'recovery.signal';
 /** Guards against an endless loop. The longest valid sequence has eight steps. */
 const MAX_RESTORE_STEPS = 20;
 
-/**
- * Reads the restore journal. Returns null if no restore is in progress and no original data
- * directory is being kept for rollback.
- */
-export async function readRestoreState(volume: string): Promise<RestoreJournal | null> {
-  const text = await readTextFileIfExists(join(volume, RESTORE_FILE_NAMES.note));
-  if (text === null) return null;
-  return stripFormatVersion(
-    JSON.parse(text) as RestoreJournal,
-    `could not read ${RESTORE_FILE_NAMES.note}`,
-  );
-}
-
 /** Completes interrupted steps. Call before any other use of the volume. */
 export async function resumeInterruptedRestore(volume: string): Promise<RestoreJournal | null> {
   for (let steps = 0; steps < MAX_RESTORE_STEPS; steps += 1) {
-    const journal = await readRestoreState(volume);
+    const journal = await RESTORE_JOURNAL.read(volume);
     const step = nextRestoreStep(await readdir(volume), journal?.phase ?? null);
     if (step === null) return journal;
     await executeStep(volume, step, journal);
@@ -69,17 +56,17 @@ export async function restoreInPlace(
   volume: string,
   journal: Omit<RestoreJournal, 'phase'>,
 ): Promise<RestoreJournal | null> {
-  const filled = join(volume, RESTORE_FILE_NAMES.rubbish);
+  const filled = join(volume, RESTORE_FILE_NAMES.staging);
   await syncDirectory(filled);
   await removeLargeTree(join(volume, RESTORE_FILE_NAMES.restored));
-  await executeStep(volume, { kind: 'rename', from: 'rubbish', to: 'restored' }, null);
-  await writeRestoreJournal(volume, { ...journal, phase: 'swapping' });
+  await executeStep(volume, { kind: 'rename', from: 'staging', to: 'restored' }, null);
+  await RESTORE_JOURNAL.write(volume, { ...journal, phase: 'swapping' });
   return await resumeInterruptedRestore(volume);
 }
 
 /** Rolls the volume back to its state before the restore. */
 export async function rollBackRestore(volume: string): Promise<void> {
-  await enterPhase(volume, 'going back');
+  await enterPhase(volume, 'undoing');
 }
 
 /** Makes the restore final by deleting the original data. */
@@ -148,7 +135,7 @@ async function enterPhase(volume: string, phase: RestorePhase): Promise<void> {
       'could not accept or roll back the restore: no restore is in progress on this data volume';
     throw new OperatingError('refused', 'NotRestoring', message);
   }
-  await writeRestoreJournal(volume, { ...journal, phase });
+  await RESTORE_JOURNAL.write(volume, { ...journal, phase });
   await resumeInterruptedRestore(volume);
 }
 
@@ -168,11 +155,11 @@ async function executeStep(
     case 'remove':
       await removeLargeTree(join(volume, RESTORE_FILE_NAMES[step.name]));
       break;
-    case 'note restored':
-      if (journal !== null) await writeRestoreJournal(volume, { ...journal, phase: 'restored' });
+    case 'finish-swap':
+      if (journal !== null) await RESTORE_JOURNAL.write(volume, { ...journal, phase: 'restored' });
       return;
-    case 'forget note':
-      await rm(join(volume, RESTORE_FILE_NAMES.note), { force: true });
+    case 'remove-journal':
+      await rm(join(volume, RESTORE_FILE_NAMES.journal), { force: true });
   }
   await syncDirectory(volume);
   if (step.kind === 'rename' && step.to === 'data') {
@@ -189,11 +176,4 @@ async function gatherOwnTablespaces(volume: string): Promise<void> {
   if (shared.length === 0) {
     await moveTablespacesIntoDataDirectory(join(volume, RESTORE_FILE_NAMES.data));
   }
-}
-
-export async function writeRestoreJournal(volume: string, journal: RestoreJournal): Promise<void> {
-  await writeFileDurably(
-    join(volume, RESTORE_FILE_NAMES.note),
-    `${JSON.stringify(withFormatVersion(journal), null, 2)}\n`,
-  );
 }

@@ -1,14 +1,10 @@
 /**
- * Disables the subscriptions that a new cluster inherits from its source, and records them in a
- * file. The file is in the data directory, so standbys and backups have it too.
+ * Disables the subscriptions that a new cluster inherits from its source, and records them.
  */
-import { join } from 'node:path';
-import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { type LocalConnection } from '../../adapters/postgres/local-connection';
 import { queryRows } from '../../adapters/postgres/statement-runner';
 import { type InheritedSubscription } from '../../core/backups/restore/inherited-subscriptions';
-
-const INHERITED_SUBSCRIPTIONS_FILE = 'pgswarm-subscriptions.json';
+import { INHERITED_SUBSCRIPTIONS } from '../../adapters/stored/inherited-subscriptions';
 
 /**
  * Makes the same change as `ALTER SUBSCRIPTION … DISABLE`. That command would have to run in each
@@ -28,14 +24,5 @@ export async function disableInheritedSubscriptions(
 ): Promise<void> {
   const subscriptions = await queryRows<InheritedSubscription>(connection, DISABLE);
   // Always write the file, because the source's own file may have been restored.
-  const text = JSON.stringify({ subscriptions });
-  await writeFileDurably(join(directory, INHERITED_SUBSCRIPTIONS_FILE), text);
-}
-
-export async function readInheritedSubscriptions(
-  directory: string,
-): Promise<readonly InheritedSubscription[]> {
-  const text = await readTextFileIfExists(join(directory, INHERITED_SUBSCRIPTIONS_FILE));
-  if (text === null) return [];
-  return (JSON.parse(text) as { subscriptions: InheritedSubscription[] }).subscriptions;
+  await INHERITED_SUBSCRIPTIONS.write(directory, { subscriptions });
 }

@@ -35,8 +35,8 @@ export async function findUnconfirmedEnd(
     newestTimelineHistory(contents.histories),
     contents,
   );
-  const { before, data, note } = RESTORE_FILE_NAMES;
-  const original = (await pathExists(join(volume, note))) ? before : data;
+  const { before, data, journal } = RESTORE_FILE_NAMES;
+  const original = (await pathExists(join(volume, journal))) ? before : data;
   const end = latestPosition({ timeline, lsn }, ...reached);
   if (await archive.isWalUnusable()) return end;
   return (await reachesPosition(join(volume, original, 'pg_wal'), end, archive.database))

@@ -36,7 +36,7 @@ import { createRestoreSourceError, SourceArchive, requireBackupVersion } from '.
 import { ScratchServer, type RecoveryRequest, type RecoveryProgress } from './scratch-server';
 import { completeTimelineHistory } from './timeline-history';
 import { withWalReader } from './wal-records';
-import { IMPORT_MANIFEST_FILE } from '../../adapters/stored/import-manifest';
+import { IMPORT_MANIFEST } from '../../adapters/stored/import-manifest';
 import { errorMessage, hasErrorCode } from '../../core/base/errors';
 import { randomUUID } from 'node:crypto';
 
@@ -61,7 +61,7 @@ const STALE_FILES: readonly string[] = [
   RECOVERY_CONFIG_FILE,
   RESTORE_CONFIG_FILE,
   BACKUP_MANIFEST_FILE,
-  IMPORT_MANIFEST_FILE,
+  IMPORT_MANIFEST.name,
   'backup_label.old',
   'tablespace_map.old',
 ];

@@ -52,14 +52,13 @@ import {
   clearRecoveryTarget,
   rollBackRestore,
   prepareRecovery,
-  readRestoreState,
   restoreInPlace,
   listUnarchivedWal,
-  writeRestoreJournal,
 } from './in-place';
 import { type RestorePlan } from './plan';
 import { completeTimelineHistory } from './timeline-history';
 import { withWalReader } from './wal-records';
+import { RESTORE_JOURNAL } from '../../adapters/stored/restore-journal';
 
 const RECOVERY_POLL_MS = 100;
 
@@ -81,7 +80,7 @@ export async function restoreDataDirectory(
   try {
     if (
       state.values.volume.kind === 'tagged' &&
-      (await readRestoreState(dataVolume))?.hasNoOriginal === true
+      (await RESTORE_JOURNAL.read(dataVolume))?.hasNoOriginal === true
     ) {
       await discardRestoredData(context);
     }
@@ -112,7 +111,8 @@ export async function restoreDataDirectory(
       target,
       caveat,
       isBehindAll,
-      ...recordReplay(plan),
+      replay: recordReplay(plan),
+      hasNoOriginal: false,
     });
     await inspectVolume(context);
   } catch (error) {
@@ -138,7 +138,7 @@ async function installCopy(
   }
   const { systemIdentifier, volumeId } = replacement;
   // The journal comes first, so that the copy is never mistaken for the cluster's data.
-  await writeRestoreJournal(dataVolume, { ...journal, phase: 'restored', hasNoOriginal: true });
+  await RESTORE_JOURNAL.write(dataVolume, { ...journal, phase: 'restored', hasNoOriginal: true });
   await commitStagingDirectory(dataVolume, { cluster, server, systemIdentifier, volumeId });
 }
 
@@ -160,10 +160,7 @@ async function inspectVolume({
 const recordReplay = ({
   wal: { histories: _, ...wal },
   expected,
-}: RestorePlan): Required<Pick<RestoreJournal, 'walEndsAtLsn' | 'replay'>> => ({
-  walEndsAtLsn: wal.endLsn,
-  replay: { wal, expected },
-});
+}: RestorePlan): NonNullable<RestoreJournal['replay']> => ({ wal, expected });
 
 const walSocketOf = ({ wal, socketDirectory }: ServerEnvironment): ServerEnvironment['wal'] => ({
   command: wal.command,
@@ -190,7 +187,7 @@ export async function discardRestoredData(
   context: ActionDependencies<'environment' | 'postgres' | 'state'>,
 ): Promise<void> {
   const { dataVolume } = context.environment;
-  if ((await readRestoreState(dataVolume))?.hasNoOriginal === true) {
+  if ((await RESTORE_JOURNAL.read(dataVolume))?.hasNoOriginal === true) {
     await moveTablespacesIntoDataDirectory(dataDirectory(dataVolume));
     await discardDataDirectory(dataVolume);
   } else await rollBackRestore(dataVolume);
@@ -214,13 +211,13 @@ export async function startRestoredServer(
     machine,
     restoreMonitor,
   } = context;
-  const stored = await readRestoreState(dataVolume);
+  const stored = await RESTORE_JOURNAL.read(dataVolume);
   if (stored === null) throw new Error('could not start the restored copy: its journal is missing');
   await archive.prepare();
   // A restore that an earlier version began has no recorded plan.
-  const replay = stored.replay ?? recordReplay(await restoreMonitor.replan(stored, signal)).replay;
+  const replay = stored.replay ?? recordReplay(await restoreMonitor.replan(stored, signal));
   const journal = { ...stored, replay };
-  if (stored.replay === undefined) await writeRestoreJournal(dataVolume, journal);
+  if (stored.replay === null) await RESTORE_JOURNAL.write(dataVolume, journal);
   // The volume's own spool directory is emptied whenever PostgreSQL starts.
   const spoolDirectory = join(dataDirectory(dataVolume), 'pgsql_tmp_wal');
   const source = await archive.recoverySource(
@@ -266,13 +263,13 @@ async function recoverCopy(
   }
   const logged = postgres.run?.messages.startupError ?? '';
   if (TARGET_NOT_REACHED.test(logged)) {
-    if (journal.isBehindAll === true) {
+    if (journal.isBehindAll) {
       const toEnd = {
         ...journal,
         target: withLatestRecoveryTarget(journal.target),
         isBehindAll: false,
       };
-      await writeRestoreJournal(environment.dataVolume, toEnd);
+      await RESTORE_JOURNAL.write(environment.dataVolume, toEnd);
       await recoverCopy(context, toEnd, signal, start);
       return;
     }

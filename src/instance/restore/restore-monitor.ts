@@ -44,7 +44,6 @@ import {
 import { planRestore, type RestorePlan } from './plan';
 import { type WalSegmentSwitcher } from './wal-switcher';
 import { withWalReader } from './wal-records';
-import { readRestoreState } from './in-place';
 import {
   IMPORT_SUBSCRIPTIONS_SQL,
   INVALID_DATABASES_SQL,
@@ -55,6 +54,7 @@ import { type Worker } from '../workers/worker';
 import { type Log } from '../../adapters/log';
 import { type OffSiteRecall, type RecalledFiles } from '../off-site/recall';
 import { RestorePreparation, type RestorePreparationOptions } from './restore-preparation';
+import { RESTORE_JOURNAL } from '../../adapters/stored/restore-journal';
 
 export interface RestoreMonitorOptions extends RestorePreparationOptions {
   readonly recall: Pick<OffSiteRecall, 'begin'>;
@@ -330,7 +330,7 @@ export class RestoreMonitor implements Worker {
       this.#cachedPlan = { id, plan };
       return plan;
     }
-    requireWalOfEarlierAttempt(plan, (await readRestoreState(volume))?.replay?.expected);
+    requireWalOfEarlierAttempt(plan, (await RESTORE_JOURNAL.read(volume))?.replay?.expected);
     if (this.#lostTail !== null) {
       return {
         ...plan,
@@ -410,7 +410,7 @@ export class RestoreMonitor implements Worker {
   /** Warnings that the user should see before accepting the restore. */
   async #describeWarnings(): Promise<string> {
     const { volume, postgres } = this.#options;
-    const caveat = (await readRestoreState(volume))?.caveat ?? null;
+    const caveat = (await RESTORE_JOURNAL.read(volume))?.caveat ?? null;
     const invalid = await postgres.connection.query<{ database: string }>(INVALID_DATABASES_SQL, {
       timeoutMs: QUERY_MAX_MS,
     });
@@ -456,10 +456,10 @@ export class RestoreMonitor implements Worker {
   /** The end of replay is read from the history file, because a restart loses it and the log. */
   async #evaluate(timeline: number | null): Promise<Pick<RecoveryResult, 'problem'>> {
     const { volume, archive } = this.#options;
-    const journal = await readRestoreState(volume);
+    const journal = await RESTORE_JOURNAL.read(volume);
     // The restore has just been accepted.
     if (journal === null || journal.phase === 'accepting') return { problem: null };
-    if (journal.replay === undefined) {
+    if (journal.replay === null) {
       throw new Error('could not check the restored copy: its journal has no plan');
     }
     const path = join(dataDirectory(volume), 'pg_wal', timelineHistoryFileName(timeline ?? 0));

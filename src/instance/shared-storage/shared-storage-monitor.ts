@@ -4,7 +4,6 @@
  */
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
 import { OperatingError } from '../../core/base/errors';
 import { type SharedStorageReport, type AssignedTask } from '../../core/model/protocol';
 import { supportsReflinks } from '../backup/copy-files';
@@ -17,6 +16,7 @@ import { dataDirectory, spoolDirectoryPath } from '../volume/volume';
 import { measureDataDirectorySize } from './copy-idle-directory';
 import { type SupervisedWorker } from '../workers/supervised-worker';
 import { type WorkerSupervisor } from '../workers/supervisor';
+import { VOLUME_TAG } from '../../adapters/stored/volume-tag';
 
 const CHECK_INTERVAL_MS = 5000;
 /**
@@ -85,17 +85,15 @@ export class SharedStorageMonitor implements InstanceComponent {
   async #observe(holder: string): Promise<SharedStorageReport> {
     const { sharedFolder, dataVolume } = this.#options;
     const volume = join(sharedFolder, holder);
-    const tag = join(volume, 'pgswarm.json');
-    const text = await readTextFileIfExists(tag);
-    if (text === null) return NOTHING;
-    const { volumeId } = JSON.parse(text) as { readonly volumeId: string };
+    const { volumeId } = (await VOLUME_TAG.read(volume)) ?? {};
+    if (volumeId === undefined) return NOTHING;
     const isMeasured = performance.now() - this.#measuredMs < MEASURE_EVERY_MS;
     if (this.#lastReport !== null && isMeasured) return { ...this.#lastReport, volumeId };
     this.#measuredMs = performance.now();
     // Use a subdirectory, because other components keep files in the spool.
     const probes = join(spoolDirectoryPath(dataVolume), 'probe');
     await mkdir(probes, { recursive: true, mode: 0o700 });
-    const hasReflinks = await supportsReflinks(tag, probes).finally(() =>
+    const hasReflinks = await supportsReflinks(join(volume, VOLUME_TAG.name), probes).finally(() =>
       rm(probes, { recursive: true }),
     );
     const known = { volumeId, canClone: hasReflinks };

@@ -37,7 +37,6 @@ import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { fallbackIfNotFound, pathExists } from '../../adapters/files/missing';
 import {
   createDirectoryDurably,
-  readTextFileIfExists,
   removeFileDurably,
   syncDirectory,
   writeFileDurably,
@@ -47,17 +46,25 @@ import {
   moveTablespacesToLocations,
 } from '../../adapters/postgres/tablespaces';
 import { errorMessage } from '../../core/base/errors';
-import { unsupportedFormatReason, withFormatVersion } from '../../adapters/stored/format-version';
 import { type Lsn } from '../../core/postgres/lsn';
 import { type SyncOverride, type VolumeReport, type VolumeTag } from '../../core/model/protocol';
 import { isDirectorySwapPhase, RESTORE_FILE_NAMES } from '../../core/backups/restore/in-place';
 import { hasNoDataDirectory } from '../../core/swarm/servers/lost-volume';
-import { readRestoreState, resumeInterruptedRestore } from '../restore/in-place';
+import { resumeInterruptedRestore } from '../restore/in-place';
 import { UPGRADE_FILE_NAMES } from '../../core/migration/major-upgrade/journal';
 import { type KeptDataReport } from '../../core/model/protocol/major-upgrade';
-import { readKeptData, readUpgradeJournal, resumeUpgradeSteps } from '../major-upgrade/volume';
-import { TAG_FILE as TAG } from '../../adapters/stored/volume-tag';
+import { readKeptData, resumeUpgradeSteps } from '../major-upgrade/volume';
+import { UPGRADE_JOURNAL } from '../../adapters/stored/major-upgrade';
+import { RESTORE_JOURNAL } from '../../adapters/stored/restore-journal';
+import { VOLUME_TAG } from '../../adapters/stored/volume-tag';
+import {
+  PRIMARY_TERM,
+  RECLONE_REQUEST,
+  STRAY_LSN,
+  SYNC_OVERRIDE,
+} from '../../adapters/stored/volume-markers';
 
+const TAG = VOLUME_TAG.name;
 const DATA = 'pgdata';
 const UNFINISHED = 'pgdata.new';
 const NEXT = 'pgdata.next';
@@ -65,26 +72,14 @@ const OLD = 'pgdata.old';
 /** Marks `pgdata.old` as incomplete while it is being deleted. The marker is deleted last. */
 const DELETING = 'pgswarm-deleting';
 const REWINDING = RESTORE_FILE_NAMES.rewinding;
-const STRAY = 'stray';
-const TERM = 'primary-term';
-/**
- * A prefix in the `primary-term` file that indicates that no commits were lost. A separate marker
- * file is not used, because version 0.1.0 rejects volumes that contain unknown files.
- */
-const LOSSLESS = 'lossless ';
+const STRAY = STRAY_LSN.name;
+const TERM = PRIMARY_TERM.name;
 const DIVERGED = 'diverged';
 const SPOOL = 'spool';
 const RESERVE = 'reserve';
 /** Temporary copies: that of a drill or preview, and a backup that is unpacked ahead of a restore. */
 const SCRATCH = 'pgdata.scratch';
 const UNPACKED = 'pgdata.unpacked';
-/**
- * The file that stores the ID of the reclone request that created the data directory. It is kept
- * inside that directory, so that the two always move together.
- */
-const RECLONE_REQUEST_FILE = 'pgswarm-reclone';
-/** Holds the term and, on the following lines, the value of a `SyncOverride`. */
-const SYNC_OVERRIDE_FILE = 'pgswarm-sync-override';
 /** Files and directories on the volume that are meaningless without a data directory. */
 const NOTES: readonly string[] = [REWINDING, STRAY, TERM, DIVERGED];
 /**
@@ -98,7 +93,9 @@ const IGNORED: readonly string[] = [
   RESERVE,
   SCRATCH,
   UNPACKED,
-  ...[TAG, REWINDING, STRAY, TERM, RESERVE, RESTORE_FILE_NAMES.note].map((name) => `${name}.new`),
+  ...[TAG, REWINDING, STRAY, TERM, RESERVE, RESTORE_FILE_NAMES.journal].map(
+    (name) => `${name}.new`,
+  ),
   `${UPGRADE_FILE_NAMES.journal}.new`,
 ];
 const KNOWN: readonly string[] = [
@@ -165,7 +162,6 @@ export const EMPTY_VOLUME_MARKERS: VolumeMarkers = {
  * versions reject volumes that contain unknown files.
  */
 export const probeFilePath = (volume: string): string => join(volume, '.lock');
-export const volumeTagPath = (volume: string): string => join(volume, TAG);
 export const reserveFilePath = (volume: string): string => join(volume, RESERVE);
 export const spoolDirectoryPath = (volume: string): string => join(volume, SPOOL);
 export const dataScratchDirectory = (volume: string): string => join(volume, SCRATCH);
@@ -185,8 +181,11 @@ export async function openDataVolume(volume: string, owner: VolumeOwner): Promis
     if (report.kind === 'tagged') await syncDirectory(volume);
     if (report.kind === 'tagged' && names.includes(DATA)) await syncDirectory(join(volume, DATA));
     if (report.kind === 'empty' && names.includes(UNFINISHED)) await clearUnfinished(volume);
-    if (hasNoDataDirectory(report) && (await readRestoreState(volume))?.hasNoOriginal === true) {
-      await remove(volume, RESTORE_FILE_NAMES.note);
+    if (
+      hasNoDataDirectory(report) &&
+      (await RESTORE_JOURNAL.read(volume))?.hasNoOriginal === true
+    ) {
+      await remove(volume, RESTORE_FILE_NAMES.journal);
     }
     if (report.kind === 'tagged' && names.includes(NEXT)) await swapIn(volume);
     if (report.kind === 'tagged') await resumeInterruptedRestore(volume);
@@ -205,13 +204,13 @@ export async function openDataVolume(volume: string, owner: VolumeOwner): Promis
 export async function readVolumeStatus(volume: string, owner: VolumeOwner): Promise<VolumeReport> {
   try {
     const names = await readdir(volume);
-    const note = await readRestoreState(volume);
-    const upgradePhase = (await readUpgradeJournal(volume))?.phase ?? '';
+    const journal = await RESTORE_JOURNAL.read(volume);
+    const upgradePhase = (await UPGRADE_JOURNAL.read(volume))?.phase ?? '';
     const isBetween =
-      (note !== null && isDirectorySwapPhase(note.phase)) ||
+      (journal !== null && isDirectorySwapPhase(journal.phase)) ||
       ['swapping', 'reverting'].includes(upgradePhase);
     if (names.includes(DATA) || names.includes(NEXT) || isBetween) {
-      return classifyByTag(await readTextFileIfExists(join(volume, TAG)), owner);
+      return await classifyByTag(volume, owner);
     }
     const foreign = names.filter((name) => !KNOWN.includes(name));
     if (foreign.length > 0) {
@@ -224,8 +223,7 @@ export async function readVolumeStatus(volume: string, owner: VolumeOwner): Prom
     const isUnfinished = names.includes(UNFINISHED) && !names.includes(OLD);
     if (rest.length === 0 || isUnfinished) return { kind: 'empty' };
     const detail = `the volume contains ${rest.join(' and ')}, but the data directory ${DATA} is missing`;
-    const isOwn =
-      classifyByTag(await readTextFileIfExists(join(volume, TAG)), owner).kind === 'tagged';
+    const isOwn = (await classifyByTag(volume, owner)).kind === 'tagged';
     const hasCopy = [OLD, RESTORE_FILE_NAMES.before, RESTORE_FILE_NAMES.restored].some((name) =>
       names.includes(name),
     );
@@ -251,7 +249,7 @@ export async function createStagingDirectory(volume: string): Promise<string> {
  */
 export async function commitStagingDirectory(volume: string, tag: VolumeTag): Promise<void> {
   await syncDirectory(join(volume, UNFINISHED));
-  await writeFileDurably(join(volume, TAG), `${JSON.stringify(withFormatVersion(tag), null, 2)}\n`);
+  await VOLUME_TAG.write(volume, { ...tag, ledger: null });
   await clearRewindMarker(volume);
   await remove(volume, STRAY);
   await clearPrimaryTerm(volume);
@@ -261,26 +259,23 @@ export async function commitStagingDirectory(volume: string, tag: VolumeTag): Pr
 
 export async function readVolumeMarkers(volume: string): Promise<VolumeMarkers> {
   const names = await readdir(volume);
-  const term = Number((await readTextFileIfExists(join(volume, TERM))) ?? NaN);
-  const strayLsn = (await readTextFileIfExists(join(volume, STRAY)))?.trim();
-  const reclonedFor = (
-    await readTextFileIfExists(join(volume, DATA, RECLONE_REQUEST_FILE))
-  )?.trim();
-  const losslessTerm = await readLosslessTerm(volume);
+  const { term = NaN, isLossless = false } = (await PRIMARY_TERM.read(volume)) ?? {};
+  const strayLsn = await STRAY_LSN.read(volume);
+  const reclonedFor = await RECLONE_REQUEST.read(join(volume, DATA));
   const keptData = await readKeptData(volume);
-  const syncOverride = await readSyncOverride(volume);
-  const restored = (await readRestoreState(volume))?.id ?? null;
+  const syncOverride = await SYNC_OVERRIDE.read(join(volume, DATA));
+  const restored = (await RESTORE_JOURNAL.read(volume))?.id ?? null;
   return {
     ...(syncOverride === null ? {} : { syncOverride }),
     ...(keptData === null ? {} : { keptData }),
     ...(names.includes(UPGRADE_FILE_NAMES.undo) ? { hasUndoCopy: true } : {}),
-    ...(losslessTerm === null ? {} : { losslessTerm }),
-    ...(strayLsn === undefined ? {} : { strayLsn }),
-    ...(reclonedFor === undefined ? {} : { reclonedFor }),
+    ...(isLossless ? { losslessTerm: term } : {}),
+    ...(strayLsn === null ? {} : { strayLsn }),
+    ...(reclonedFor === null ? {} : { reclonedFor }),
     hasOldCopy: names.includes(OLD),
     // During a restore, the marker describes the original data directory, which has been set aside.
     isRewindInterrupted: names.includes(REWINDING) && restored === null,
-    primaryTerm: Number.isSafeInteger(term) ? term : null,
+    primaryTerm: !isLossless && Number.isSafeInteger(term) ? term : null,
     restored,
   };
 }
@@ -291,7 +286,7 @@ export async function readVolumeMarkers(volume: string): Promise<VolumeMarkers> 
  */
 export async function recordPrimaryTerm(volume: string, term: number): Promise<void> {
   await remove(volume, STRAY);
-  await writeFileDurably(join(volume, TERM), `${term}\n`);
+  await PRIMARY_TERM.write(volume, { term, isLossless: false });
 }
 
 /**
@@ -300,20 +295,14 @@ export async function recordPrimaryTerm(volume: string, term: number): Promise<v
  * commits.
  */
 export async function clearPrimaryTerm(volume: string): Promise<void> {
-  if ((await readLosslessTerm(volume)) === null) await remove(volume, TERM);
+  if ((await PRIMARY_TERM.read(volume))?.isLossless !== true) await remove(volume, TERM);
 }
 
 /** Records that the new primary has all commits from this server's last term as primary. */
 export async function markTermLossless(volume: string): Promise<void> {
   const { primaryTerm } = await readVolumeMarkers(volume);
-  if (primaryTerm !== null) {
-    await writeFileDurably(join(volume, TERM), `${LOSSLESS}${primaryTerm}\n`);
-  }
-}
-
-async function readLosslessTerm(volume: string): Promise<number | null> {
-  const text = (await readTextFileIfExists(join(volume, TERM))) ?? '';
-  return text.startsWith(LOSSLESS) ? Number(text.slice(LOSSLESS.length)) : null;
+  if (primaryTerm !== null)
+    {await PRIMARY_TERM.write(volume, { term: primaryTerm, isLossless: true });}
 }
 
 /** Persists an override of `synchronous_standby_names`. Pass null to remove it. */
@@ -321,16 +310,8 @@ export async function recordSyncOverride(
   volume: string,
   override: SyncOverride | null,
 ): Promise<void> {
-  const path = join(volume, DATA, SYNC_OVERRIDE_FILE);
-  if (override === null) await removeFileDurably(path);
-  else await writeFileDurably(path, `${override.term}\n${override.syncNames}`);
-}
-
-async function readSyncOverride(volume: string): Promise<SyncOverride | null> {
-  const text = await readTextFileIfExists(join(volume, DATA, SYNC_OVERRIDE_FILE));
-  if (text === null) return null;
-  const [term, ...lines] = text.split('\n');
-  return { term: Number(term), syncNames: lines.join('\n') };
+  if (override === null) await removeFileDurably(join(volume, DATA, SYNC_OVERRIDE.name));
+  else await SYNC_OVERRIDE.write(join(volume, DATA), override);
 }
 
 /**
@@ -338,7 +319,7 @@ async function readSyncOverride(volume: string): Promise<SyncOverride | null> {
  * after a restart.
  */
 export async function recordWalMismatchLsn(volume: string, strayLsn: Lsn): Promise<void> {
-  await writeFileDurably(join(volume, STRAY), `${strayLsn}\n`);
+  await STRAY_LSN.write(volume, strayLsn);
 }
 
 /**
@@ -363,11 +344,11 @@ export async function clearRewindMarker(volume: string): Promise<void> {
  * The request ID is stored inside the new directory, so that a crash cannot cause a second reclone.
  */
 export async function commitReclone(volume: string, requestId: string | null): Promise<void> {
-  const note = join(volume, UNFINISHED, RECLONE_REQUEST_FILE);
+  const staging = join(volume, UNFINISHED);
   // The clone may have inherited this file from its source.
-  if (requestId === null) await rm(note, { force: true });
-  else await writeFileDurably(note, `${requestId}\n`);
-  await syncDirectory(join(volume, UNFINISHED));
+  if (requestId === null) await rm(join(staging, RECLONE_REQUEST.name), { force: true });
+  else await RECLONE_REQUEST.write(staging, requestId);
+  await syncDirectory(staging);
   await renameDurably(volume, UNFINISHED, NEXT);
   await swapIn(volume);
   await remove(volume, UNFINISHED);
@@ -445,42 +426,28 @@ async function removeTree(path: string, signal?: AbortSignal): Promise<void> {
 
 async function clearUnfinished(volume: string): Promise<void> {
   await rm(join(volume, TAG), { force: true });
-  await rm(join(volume, RESTORE_FILE_NAMES.note), { force: true });
+  await rm(join(volume, RESTORE_FILE_NAMES.journal), { force: true });
   await syncDirectory(volume);
   await removeLargeTree(join(volume, UNFINISHED));
   await syncDirectory(volume);
 }
 
-function classifyByTag(text: string | null, owner: VolumeOwner): VolumeReport {
-  if (text === null) {
+async function classifyByTag(volume: string, owner: VolumeOwner): Promise<VolumeReport> {
+  const stored = await VOLUME_TAG.read(volume).catch((error: unknown) => {
+    if (error instanceof SyntaxError) return 'invalid' as const;
+    throw error;
+  });
+  if (stored === 'invalid') return { kind: 'foreign', detail: `${TAG} is invalid` };
+  if (stored === null) {
     return { kind: 'foreign', detail: `the volume contains ${DATA}, but ${TAG} is missing` };
   }
-  const value = parseJson(text);
-  const because = unsupportedFormatReason(value);
-  if (because !== null) return { kind: 'unusable', detail: `${TAG}: ${because}` };
-  const tag = parseTag(value);
-  if (tag === null) return { kind: 'foreign', detail: `${TAG} is invalid` };
+  const { cluster, server, systemIdentifier, volumeId } = stored;
+  const tag = { cluster, server, systemIdentifier, volumeId };
   if (tag.cluster === owner.cluster && tag.server === owner.server) return { kind: 'tagged', tag };
   const detail =
     `the volume belongs to server ${tag.server} of cluster ${tag.cluster}, ` +
     `not to server ${owner.server} of cluster ${owner.cluster}`;
   return { kind: 'foreign', detail };
-}
-
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return null;
-  }
-}
-
-function parseTag(value: unknown): VolumeTag | null {
-  const tag = value as Partial<Record<keyof VolumeTag, unknown>> | null;
-  const { cluster, server, systemIdentifier, volumeId } = tag ?? {};
-  if (typeof cluster !== 'string' || typeof server !== 'string') return null;
-  if (typeof systemIdentifier !== 'string' || typeof volumeId !== 'string') return null;
-  return { cluster, server, systemIdentifier, volumeId };
 }
 
 const MAX_NAMES_SHOWN = 5;

@@ -8,7 +8,7 @@ import {
   withFormatVersion,
 } from '../../../src/adapters/stored/format-version';
 import { parseBackupMetadata } from '../../../src/adapters/stored/backup-metadata';
-import { validateBackupFileList } from '../../../src/core/backups/file-list';
+import { validateBackupFileList } from '../../../src/adapters/stored/backup-file-list';
 
 const LATER = { formatVersion: FORMAT_VERSION + 1 };
 

@@ -17,10 +17,10 @@ import { createSandbox } from 'sinon';
 import {
   moveTablespacesIntoDataDirectory,
   listLinkedTablespaces,
-  TABLESPACE_LOCATIONS_FILE,
   moveTablespacesToLocations,
   createTablespaceDirectories,
 } from '../../../src/adapters/postgres/tablespaces';
+import { TABLESPACE_LOCATIONS } from '../../../src/adapters/stored/tablespace-locations';
 
 const STEPS = ['mkdir', 'rename', 'rm', 'rmdir', 'symlink'] as const;
 const VERSION = 'PG_17_202406281';
@@ -86,7 +86,7 @@ describe('moving tablespaces', () => {
       expect(await readFile(join(at(oid), VERSION, '5', '1'), 'utf8')).to.equal(oid);
       expect(await readdir(at(oid))).to.deep.equal([VERSION]);
     }
-    expect(await readdir(data)).not.to.include(TABLESPACE_LOCATIONS_FILE);
+    expect(await readdir(data)).not.to.include(TABLESPACE_LOCATIONS.name);
     expect((await readdir(join(data, 'pg_tblspc'))).toSorted()).to.deep.equal(['16400', '16401']);
   }
 

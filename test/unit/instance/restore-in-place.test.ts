@@ -18,7 +18,6 @@ import {
   acceptRestore,
   clearRecoveryTarget,
   rollBackRestore,
-  readRestoreState,
   prepareRecovery,
   restoreInPlace,
   listUnarchivedWal,
@@ -26,6 +25,7 @@ import {
 import { openDataVolume } from '../../../src/instance/volume/volume';
 import { failureOf } from '../../support/failure';
 import { addTablespace, tablespaceOf } from '../../support/fake-tablespace';
+import { RESTORE_JOURNAL } from '../../../src/adapters/stored/restore-journal';
 
 /** Use tmpfs if available, because syncing is slow and these tests do not simulate power loss. */
 const MEMORY = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
@@ -41,7 +41,10 @@ const noteOf = (id: string) => ({
   id,
   backup: 'b1',
   target: TARGET,
-  walEndsAtLsn: null,
+  replay: null,
+  caveat: null,
+  isBehindAll: false,
+  hasNoOriginal: false,
   startedAt: '2026-11-21T18:00:00Z',
 });
 
@@ -89,7 +92,7 @@ describe('an in-place restore', () => {
   /** Opens the volume and summarizes its contents in one line. */
   async function opened(): Promise<string> {
     expect((await openDataVolume(volume, OWNER)).kind).to.equal('tagged');
-    const phase = (await readRestoreState(volume))?.phase ?? 'none';
+    const phase = (await RESTORE_JOURNAL.read(volume))?.phase ?? 'none';
     const names = (await readdir(volume)).filter((name) => /^pgdata\./.test(name));
     const others = await Promise.all(
       names.map(async (name) => `${name.slice('pgdata.'.length)} ${(await copyIn(name)) ?? ''}`),
@@ -282,13 +285,13 @@ describe('an in-place restore', () => {
   });
 
   it('terminates from any state and never deletes the only copy of the data', () => {
-    const { data, rubbish, restored, before, rewinding } = RESTORE_FILE_NAMES;
+    const { data, staging, restored, before, rewinding } = RESTORE_FILE_NAMES;
     const phases: readonly (RestorePhase | null)[] = [
-      ...[null, 'swapping', 'restored', 'going back', 'accepting'],
+      ...[null, 'swapping', 'restored', 'undoing', 'accepting'],
     ] as const;
     for (const phaseAtFirst of phases) {
       for (let bits = 0; bits < 32; bits += 1) {
-        let names: readonly string[] = [data, rubbish, restored, before, rewinding].filter(
+        let names: readonly string[] = [data, staging, restored, before, rewinding].filter(
           (_, index) => (bits & (1 << index)) !== 0,
         );
         const hadData = names.includes(data);
@@ -299,8 +302,8 @@ describe('an in-place restore', () => {
           expect(steps, `${String(phaseAtFirst)} ${names.join(' ')}`).to.be.below(10);
           const step = nextRestoreStep(names, phase);
           if (step === null) break;
-          if (step.kind === 'note restored') phase = 'restored';
-          if (step.kind === 'forget note') {
+          if (step.kind === 'finish-swap') phase = 'restored';
+          if (step.kind === 'remove-journal') {
             expect(names.includes(rewinding)).to.equal(keepsMarker);
             phase = null;
           }

@@ -13,7 +13,10 @@ describe('the shared storage monitor', () => {
 
   it("does not delete the archive's files from the spool directory", async () => {
     mkdirSync(join(folder, 'pg1/pgdata'), { recursive: true });
-    writeFileSync(join(folder, 'pg1/pgswarm.json'), '{"volumeId":"v1"}');
+    writeFileSync(
+      join(folder, 'pg1/pgswarm.json'),
+      JSON.stringify({ cluster: 'orders', server: 'pg1', systemIdentifier: '7', volumeId: 'v1' }),
+    );
     mkdirSync(join(folder, 'pg2/spool'), { recursive: true });
     writeFileSync(join(folder, 'pg2/spool/00000002.history.repair'), 'from a peer');
     const task = { kind: 'idle', holder: 'pg1' };

@@ -15,16 +15,15 @@
  * copy without a journal is deleted, and the original data directory is removed only after the
  * journal records that the restore was accepted.
  */
-import { type Lsn } from '../../postgres/lsn';
 import { type ExpectedReplayEnd, type ReplayRange } from './replay-range';
 import { type RestoreTarget } from '../../model/types/restore';
 
 export const RESTORE_FILE_NAMES = {
   data: 'pgdata',
-  rubbish: 'pgdata.new',
+  staging: 'pgdata.new',
   restored: 'pgdata.restored',
   before: 'pgdata.before-restore',
-  note: 'restore.json',
+  journal: 'restore.json',
   rewinding: 'rewinding',
 } as const;
 
@@ -32,7 +31,7 @@ export const RESTORE_FILE_NAMES = {
  * The phases of an in-place restore. `restored` lasts until the user makes a decision, and the
  * others are transitional.
  */
-export type RestorePhase = 'swapping' | 'restored' | 'going back' | 'accepting';
+export type RestorePhase = 'swapping' | 'restored' | 'undoing' | 'accepting';
 
 /** The contents of `restore.json`. */
 export interface RestoreJournal {
@@ -40,32 +39,30 @@ export interface RestoreJournal {
   /** The backup ID. */
   readonly backup: string;
   readonly target: RestoreTarget;
-  /** The end of the available WAL when the restore was planned, or null if unknown. */
-  readonly walEndsAtLsn: Lsn | null;
-  /** Absent before version 0.5.0. */
-  readonly replay?: { readonly wal: ReplayRange; readonly expected: ExpectedReplayEnd };
+  /** Null if unknown, because a version before 0.5.0 began the restore. */
+  readonly replay: { readonly wal: ReplayRange; readonly expected: ExpectedReplayEnd } | null;
   /** When the restore started, in ISO 8601. */
   readonly startedAt: string;
   readonly phase: RestorePhase;
   /**
    * A warning that explains how the effective recovery target differs from the requested one. Null
-   * or absent if they are the same.
+   * if they are the same.
    */
-  readonly caveat?: string | null;
+  readonly caveat: string | null;
   /** Whether the recovery target appears to lie after the last WAL record. See `RestorePlan`. */
-  readonly isBehindAll?: boolean;
-  /** Set if the volume had no data directory. An undo then empties the volume again. */
-  readonly hasNoOriginal?: true;
+  readonly isBehindAll: boolean;
+  /** Whether the volume had no data directory. An undo then empties the volume again. */
+  readonly hasNoOriginal: boolean;
 }
 
-type Name = 'data' | 'rubbish' | 'restored' | 'before' | 'rewinding';
+type Name = 'data' | 'staging' | 'restored' | 'before' | 'rewinding';
 
 export type RestoreStep =
   | { readonly kind: 'rename'; readonly from: Name; readonly to: Name }
   | { readonly kind: 'remove'; readonly name: Name }
   /** Records in the journal that the swap is complete. */
-  | { readonly kind: 'note restored' }
-  | { readonly kind: 'forget note' };
+  | { readonly kind: 'finish-swap' }
+  | { readonly kind: 'remove-journal' };
 
 type Has = (name: Name) => boolean;
 
@@ -73,18 +70,19 @@ type Has = (name: Name) => boolean;
 const NEXT: Readonly<Record<RestorePhase | 'none', (has: Has) => RestoreStep | null>> = {
   none: (has) => removeFirst(['restored'], has),
   swapping: (has) => {
-    if (!has('restored')) return { kind: 'note restored' };
+    if (!has('restored')) return { kind: 'finish-swap' };
     if (!has('data')) return rename('restored', 'data');
     // Discard the result of an earlier attempt. Only the original data directory is kept.
     return has('before') ? discardData(has) : rename('data', 'before');
   },
-  restored: (has) => removeFirst(['restored', 'rubbish'], has),
-  'going back': (has) => {
-    if (!has('before')) return removeFirst(['restored', 'rubbish'], has) ?? { kind: 'forget note' };
+  restored: (has) => removeFirst(['restored', 'staging'], has),
+  undoing: (has) => {
+    if (!has('before'))
+      {return removeFirst(['restored', 'staging'], has) ?? { kind: 'remove-journal' };}
     return has('data') ? discardData(has) : rename('before', 'data');
   },
   accepting: (has) =>
-    removeFirst(['before', 'rewinding', 'restored', 'rubbish'], has) ?? { kind: 'forget note' },
+    removeFirst(['before', 'rewinding', 'restored', 'staging'], has) ?? { kind: 'remove-journal' },
 };
 
 /** The next step for the given directory entries, or null if there is nothing left to do. */
@@ -99,13 +97,13 @@ export const nextRestoreStep = (
  * between two renames.
  */
 export const isDirectorySwapPhase = (phase: RestorePhase): boolean =>
-  phase === 'swapping' || phase === 'going back';
+  phase === 'swapping' || phase === 'undoing';
 
 const rename = (from: Name, to: Name): RestoreStep => ({ kind: 'rename', from, to });
 const remove = (name: Name): RestoreStep => ({ kind: 'remove', name });
 
 const discardData = (has: Has): RestoreStep =>
-  has('rubbish') ? remove('rubbish') : rename('data', 'rubbish');
+  has('staging') ? remove('staging') : rename('data', 'staging');
 
 function removeFirst(names: readonly Name[], has: Has): RestoreStep | null {
   const name = names.find(has);

@@ -23,12 +23,12 @@ import {
   parseManifestWalRanges,
 } from '../../../../src/core/backups/manifest';
 import { isBackupId, isSafeRelativePath, nextBackupId } from '../../../../src/core/backups/names';
-import { validateBackupFileList } from '../../../../src/core/backups/file-list';
 import { decide } from '../../../../src/core/reconcile/decide';
 import { OperatingError } from '../../../../src/core/base/errors';
 import { explainBackupFailure } from '../../../../src/instance/backup/failures';
 import { buildCombineBackupArguments } from '../../../../src/instance/backup/unpack';
 import { switchover, withReport, withState } from '../../../support/world';
+import { validateBackupFileList } from '../../../../src/adapters/stored/backup-file-list';
 
 const MEGABYTE = 1024 ** 2;
 const SHA256 = 'ab'.repeat(32);
