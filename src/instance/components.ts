@@ -123,7 +123,7 @@ export const createInstanceComponents = (
       report: () => scratchRestores.report(),
       follow: ({ assignment: { scratchRestore, settings } }) =>
         scratchRestores.applyOrder(scratchRestore, settings),
-      abortBackgroundWork: (because) => scratchRestores.abortBackgroundWork(because),
+      abortBackgroundWork: (because) => void scratchRestores.giveUp(because),
     },
     {
       report: () => restoreMonitor.report(),

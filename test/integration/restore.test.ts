@@ -634,7 +634,6 @@ describe('recovery on a temporary server', () => {
         checkNames().map((name) => ({ name, passed: true })),
       );
       expect(report.restoredTo?.timeline).to.equal(2);
-      expect(report.bytes).to.be.above(10_000_000);
       const { unpackMs, recoverMs, checkMs } = report.durations;
       expect(Math.min(unpackMs, recoverMs, checkMs)).to.be.above(0);
       console.log(`      unpack ${unpackMs} ms, recover ${recoverMs} ms, check ${checkMs} ms`);

@@ -9,7 +9,6 @@ import { selectReportedBackups, summarizeBackup } from '../../core/backups/backu
 import {
   type BackupInstruction,
   type BackupSummary,
-  type BackupTaskProgress,
   type BackupVerification,
   type DumpLoadInstruction,
 } from '../../core/model/types/backup';
@@ -19,7 +18,6 @@ import { errorMessage, OperatingError } from '../../core/base/errors';
 import { type Report } from '../../core/model/protocol';
 import { type ServerEnvironment } from '../../core/databases/settings';
 import { type TimelineHistory } from '../../core/postgres/timelines';
-import { truncate } from '../../core/base/truncate';
 import { workerInterval } from '../workers/interval';
 import { type WorkerSupervisor } from '../workers/supervisor';
 import { type Worker, type WorkerRunContext } from '../workers/worker';
@@ -39,6 +37,7 @@ import { takeBackupWithFallback } from './full-fallback';
 import { verifyBackup } from './verify';
 import { listEarlierBackups } from '../major-upgrade/earlier-archives';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { TaskRunner, toFailedStatus, type TaskRun, type TaskStatus } from '../task-runner';
 
 export interface BackupManagerOptions extends Pick<DumpLoaderOptions, 'recall'> {
   readonly cluster: string;
@@ -67,12 +66,6 @@ type Workers = Readonly<
   > & { scrub: Pick<AwaitableWorker, 'supervised'> }
 >;
 
-interface ActiveBackup {
-  readonly id: string;
-  readonly abort: AbortController;
-  readonly isTar: boolean;
-}
-
 const INTERVAL_MS = workerInterval(15_000);
 /**
  * How long a worker may go without progress before it counts as stalled. The timeout is long
@@ -87,10 +80,7 @@ export class BackupManager {
     readonly systemIdentifier: string;
     readonly opened: Promise<OpenCatalogue>;
   } | null = null;
-  #active: ActiveBackup | null = null;
-  /** Settles when the last backup has ended and removed its partial files. */
-  #lastRun: Promise<void> = Promise.resolve();
-  #progress: BackupTaskProgress | null = null;
+  readonly #runner: TaskRunner<BackupInstruction>;
   /** The backups on this volume, oldest first. */
   #listed: readonly BackupSummary[] = [];
   #peerNames: readonly string[] = [];
@@ -111,6 +101,7 @@ export class BackupManager {
   constructor(options: BackupManagerOptions) {
     this.#options = options;
     const { wal, log } = options;
+    this.#runner = new TaskRunner('Backup', log);
     this.#retention = new RetentionEnforcer({
       wal,
       log,
@@ -141,9 +132,7 @@ export class BackupManager {
     for (const { supervised } of Object.values(this.#workers)) supervised.stop();
     this.#closed.abort();
     this.#loads.close();
-    // Abort any running backup, because its child processes would keep the container running and
-    // the volume locked.
-    this.#active?.abort.abort();
+    this.#runner.close();
   }
 
   setPeers(others: readonly string[]): void {
@@ -167,9 +156,7 @@ export class BackupManager {
     return this.#listed
       .filter(
         ({ id, verification, isUnverified }) =>
-          verification?.problem == null &&
-          isUnverified !== true &&
-          (id !== this.#active?.id || !this.#isBackupRunning),
+          verification?.problem == null && isUnverified !== true && id !== this.#runner.running?.id,
       )
       .map(({ id }) => id);
   }
@@ -233,11 +220,10 @@ export class BackupManager {
   }
 
   report(): Pick<Report, 'backup' | 'backups' | 'load'> {
-    const { work: load } = this.#loads;
     return {
-      backup: this.#progress,
+      backup: this.#runner.progress,
       backups: selectReportedBackups(markDependentBackupsCorrupt(this.#listed)),
-      load,
+      load: this.#loads.work,
     };
   }
 
@@ -262,64 +248,40 @@ export class BackupManager {
   /** The tar backup that is being written, and the directory of its archives. */
   get growing(): { readonly id: string; readonly data: string } | null {
     const systemIdentifier = this.#systemIdentifier;
-    if (this.#active?.isTar !== true || !this.#isBackupRunning || systemIdentifier === null) {
-      return null;
-    }
-    const { id } = this.#active;
+    const order = this.#runner.running;
+    if (order?.method !== 'base' || order.format !== 'tar' || systemIdentifier === null)
+      {return null;}
     const catalogue = BackupCatalogue.view({ volume: this.#options.volume, systemIdentifier });
-    return { id, data: catalogue.unfinishedDataOf(id) };
+    return { id: order.id, data: catalogue.unfinishedDataOf(order.id) };
   }
 
   applyOrder(order: BackupInstruction | null): void {
-    if (order?.id === this.#active?.id) return;
-    this.#active?.abort.abort();
-    if (this.#active !== null) this.#progress = null;
-    this.#active = null;
-    if (order === null || this.#progress?.id === order.id) return;
-    this.#active = {
-      id: order.id,
-      abort: new AbortController(),
-      isTar: order.method === 'base' && order.format === 'tar',
-    };
-    this.#lastRun = this.#execute(order, this.#active, this.#lastRun);
+    if (order === null) {
+      this.#runner.reset();
+      return;
+    }
+    const { method, parent } = order;
+    this.#runner.start(order, { method, parent }, (run) => this.#execute(order, run));
   }
 
-  /** An aborted run can have the same ID as this one, so it must end first and must not report. */
-  async #execute(
-    order: BackupInstruction,
-    active: ActiveBackup,
-    previous: Promise<void>,
-  ): Promise<void> {
-    const { id, abort } = active;
-    const { log } = this.#options;
-    const setProgress = (state: BackupTaskProgress['state'], words: string): void => {
-      if (this.#active === active) this.#progress = { id, state, words: truncate(words) };
-    };
-    log.info('Backup started', { id, method: order.method, parent: order.parent });
-    setProgress('running', 'starting');
+  async #execute(order: BackupInstruction, run: TaskRun): Promise<TaskStatus> {
+    const { signal } = run;
     try {
-      await previous;
-      if (order.delayMs !== undefined) {
-        await sleep(order.delayMs, undefined, { signal: abort.signal });
-      }
-      abort.signal.throwIfAborted();
-      const words = await this.#take(order, abort.signal, (each) => setProgress('running', each));
+      if (order.delayMs !== undefined) await sleep(order.delayMs, undefined, { signal });
+      signal.throwIfAborted();
+      const words = await this.#take(order, run);
       await this.#refreshListing();
-      setProgress('done', words);
-      log.info('Backup completed', { id });
+      return { state: 'done', words };
     } catch (error) {
       // If the listing fails too, the catalogue worker reports that error.
       await this.#refreshListing().catch(() => this.#workers.catalogue.supervised.wake());
-      setProgress('failed', errorMessage(error));
-      if (abort.signal.aborted) log.info('Backup cancelled', { id });
-      else log.error('Backup failed', { id, error: errorMessage(error) });
+      return toFailedStatus(error);
     }
   }
 
   async #take(
     order: BackupInstruction,
-    signal: AbortSignal,
-    setProgress: (words: string) => void,
+    { signal, onProgress: setProgress }: TaskRun,
   ): Promise<string> {
     const { cluster, machine, dataDirectory, binDirectory } = this.#options;
     const catalogue = await this.catalogue();
@@ -450,7 +412,7 @@ export class BackupManager {
 
   /** Whether a backup is being taken or verified. */
   get #isBackupRunning(): boolean {
-    return this.#active !== null && this.#progress?.state === 'running';
+    return this.#runner.running !== null;
   }
 
   async #refreshListing(): Promise<BackupListing> {

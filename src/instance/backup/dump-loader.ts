@@ -8,10 +8,10 @@ import { type DumpLoadInstruction, type DumpLoadProgress } from '../../core/mode
 import { errorMessage, OperatingError } from '../../core/base/errors';
 import { truncateNames } from '../../core/migration/major-upgrade/recomputation';
 import { type ServerEnvironment } from '../../core/databases/settings';
-import { truncate } from '../../core/base/truncate';
 import { type BackupCatalogue } from './catalogue';
 import { dropInterruptedLoads, loadDump } from './load-dump';
 import { type OffSiteRecall } from '../off-site/recall';
+import { TaskRunner, toFailedStatus, type TaskRun, type TaskStatus } from '../task-runner';
 
 export interface DumpLoaderOptions {
   readonly machine: ServerEnvironment;
@@ -25,23 +25,22 @@ export interface DumpLoaderOptions {
 
 export class DumpLoader {
   readonly #options: DumpLoaderOptions;
-  readonly #closed = new AbortController();
-  #progress: DumpLoadProgress | null = null;
-  #cancellation = new AbortController();
+  readonly #runner: TaskRunner<DumpLoadInstruction, TaskStatus<DumpLoadProgress>>;
   /** The clean-up since this server last became the primary. A load waits for it. */
   #cleanUp: Promise<void> | null = null;
 
   constructor(options: DumpLoaderOptions) {
     this.#options = options;
+    this.#runner = new TaskRunner('Load of a dump', options.log);
   }
 
   get work(): DumpLoadProgress | null {
-    return this.#progress;
+    return this.#runner.progress;
   }
 
   /** A new primary drops what a load left behind when its server failed or was demoted. */
   followRole(isPrimary: boolean): void {
-    if (this.#progress?.state === 'running') return;
+    if (this.#runner.running !== null) return;
     const { machine, binDirectory, log } = this.#options;
     this.#cleanUp = isPrimary
       ? (this.#cleanUp ??
@@ -53,21 +52,18 @@ export class DumpLoader {
       : null;
   }
 
-  /** Starts loading a dump unless a load is already in progress. */
+  /** A load continues without its order, which the operator withholds if a report is overdue. */
   applyOrder(order: DumpLoadInstruction | null): void {
     if (order === null) return;
-    if (order.id !== this.#progress?.id && this.#progress?.state !== 'running') {
-      this.#cancellation = new AbortController();
-      void this.#execute(order, AbortSignal.any([this.#closed.signal, this.#cancellation.signal]));
-    }
-    // A different order shows that the operator no longer waits for the running load.
-    if (order.isCancelled === true || order.id !== this.#progress?.id) {
-      this.#cancellation.abort(new Error('the load was cancelled, and no database was changed'));
+    const { backup, database } = order;
+    this.#runner.start(order, { backup, database }, (run) => this.#execute(order, run));
+    if (order.isCancelled === true) {
+      this.#runner.abort(new Error('the load was cancelled, and no database was changed'));
     }
   }
 
   close(): void {
-    this.#closed.abort();
+    this.#runner.close();
   }
 
   /**
@@ -83,21 +79,19 @@ export class DumpLoader {
     throw new OperatingError('refused', 'BackupDamaged', message);
   }
 
-  async #execute(order: DumpLoadInstruction, signal: AbortSignal): Promise<void> {
+  async #execute(
+    order: DumpLoadInstruction,
+    { signal, onProgress }: TaskRun,
+  ): Promise<TaskStatus<DumpLoadProgress>> {
     const { machine, binDirectory, recall, log } = this.#options;
-    const { id, backup, database } = order;
+    const { backup, database } = order;
     let outdated: Pick<DumpLoadProgress, 'outdatedColumns'> = {};
-    const setProgress = (state: DumpLoadProgress['state'], words: string): void => {
-      this.#progress = { id, state, words: truncate(words), ...outdated };
-    };
     const onOutdatedColumns = (columns: readonly string[]): void => {
       if (columns.length === 0) return;
       log.info('Found stored values from before the major upgrade', { columns });
       outdated = { outdatedColumns: truncateNames(columns) };
     };
-    log.info('Loading a dump', { backup, database });
-    setProgress('running', 'starting');
-    const work = { signal, onProgress: (words: string) => setProgress('running', words) };
+    const work = { signal, onProgress };
     const onNote = (text: string): void => void log.info(text, { backup, database });
     const load = (catalogue: BackupCatalogue): Promise<void> =>
       loadDump(order, { ...work, catalogue, machine, binDirectory, onNote, onOutdatedColumns });
@@ -106,15 +100,13 @@ export class DumpLoader {
       const local = await this.#options.catalogue(backup);
       const isMissing = (await local.find(backup)) === null;
       if (!isMissing || (await recall?.withDump(backup, work, load)) !== true) {
-        setProgress('running', 'verifying checksums');
+        onProgress('verifying checksums');
         await this.#requireIntact(backup, signal);
         await load(local);
       }
-      setProgress('done', 'loaded');
-      log.info('Dump loaded', { backup, database });
+      return { state: 'done', words: 'loaded', ...outdated };
     } catch (error) {
-      setProgress('failed', errorMessage(error));
-      log.error('Could not load the dump', { backup, database, error: errorMessage(error) });
+      return toFailedStatus(error);
     }
   }
 }

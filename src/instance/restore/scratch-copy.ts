@@ -12,7 +12,10 @@ import { createDataDirectoryFromBackup } from '../backup/unpack';
 import { TablespaceWalRewriter } from './tablespace-wal-rewriter';
 import { type RestorePlan } from './plan';
 import { createScratchDirectory, type ScratchDirectory } from './scratch';
-import { type RecoveryRequest, type ScratchServerOptions } from './scratch-server';
+import { type ScratchCopy } from './recovered-copy';
+import { type TaskRun } from '../task-runner';
+import { type InstanceSettings } from '../../core/model/protocol';
+import { selectScratchParameters } from '../../core/backups/restore/scratch-settings';
 
 export interface ScratchCopyEnvironment {
   /** The parent of the copy's directory. */
@@ -28,21 +31,10 @@ export interface ScratchCopyEnvironment {
   readonly log: Log;
 }
 
-/** The inputs for recovering the copy. */
-export interface ScratchCopyInputs {
-  readonly options: ScratchServerOptions;
-  readonly restoreCommand: string;
-  readonly inspectArchive: NonNullable<RecoveryRequest['inspectArchive']>;
-  /** Unpacks the backup into the data directory. */
-  readonly unpackBackup: (
-    signal: AbortSignal,
-    onProgress: (message: string) => void,
-  ) => Promise<void>;
-}
-
-interface CopyOrder {
+interface CopyOrder extends Pick<TaskRun, 'signal' | 'onProgress'> {
   readonly plan: RestorePlan;
   readonly lease: BackupPin;
+  readonly settings: InstanceSettings;
 }
 
 const NAME = 'copy';
@@ -53,8 +45,8 @@ export const scratchRootDirectory = (volume: string): string => join(volume, 'sc
 /** Runs `work` with a scratch directory and a WAL source for restoring the backup. */
 export async function withScratchCopy<T>(
   environment: ScratchCopyEnvironment,
-  { plan, lease }: CopyOrder,
-  work: (copy: ScratchCopyInputs) => Promise<T>,
+  { plan, lease, settings, signal, onProgress }: CopyOrder,
+  work: (copy: ScratchCopy) => Promise<T>,
 ): Promise<T> {
   const { root, runDirectory, walCommand, binDirectory, log } = environment;
   const scratch = await createScratchDirectory(root, NAME);
@@ -68,15 +60,26 @@ export async function withScratchCopy<T>(
     spoolDirectory: join(scratch.folder, 'spool'),
   });
   try {
-    const socketDirectory = join(runDirectory, NAME);
     return await work({
-      options: { scratch, socketDirectory, binDirectory, log },
-      restoreCommand: source.restoreCommand,
-      inspectArchive: () => ({
-        histories: plan.wal.histories,
-        damaged: environment.archive.damaged(),
-      }),
-      unpackBackup: async (signal, onProgress) => {
+      scratch,
+      socketDirectory: join(runDirectory, NAME),
+      binDirectory,
+      log,
+      signal,
+      backup: plan.backup,
+      recovery: {
+        target: plan.target,
+        expected: plan.expected,
+        isBehindAll: plan.isBehindAll,
+        parameters: selectScratchParameters(settings),
+        restoreCommand: source.restoreCommand,
+        inspectArchive: () => ({
+          histories: plan.wal.histories,
+          damaged: environment.archive.damaged(),
+        }),
+        onProgress: ({ share }) => onProgress(`replaying WAL, ${share}`),
+      },
+      unpackBackup: async () => {
         await createDataDirectoryFromBackup(lease.chain, scratch.dataDirectory, {
           binDirectory,
           signal,

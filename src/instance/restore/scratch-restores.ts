@@ -9,39 +9,34 @@ import { type InstanceSettings, type Report } from '../../core/model/protocol';
 import { buildCorruptionReport } from '../../core/backups/off-site/damage';
 import { type UploadPart } from '../../core/backups/off-site/parts';
 import { verifyDrillEndLsn } from '../../core/backups/restore/drill-position';
-import { selectScratchParameters } from '../../core/backups/restore/scratch-settings';
 import {
-  type RecoveryProblem,
   type ScratchRestoreInstruction,
   type ScratchRestoreOutcome,
   type ScratchRestoreProgress,
 } from '../../core/model/types/restore';
 import {
   DRILL_RECOVERY_TARGET,
-  ZERO_RESTORE_DURATIONS,
+  NOTHING_RESTORED,
   formatRestoreOutcome,
 } from '../../core/backups/restore/scratch-restore';
 import { type Archive } from '../archive/archive';
 import { type BackupManager } from '../backup/backups';
 import { type BackupCatalogue, type BackupPin } from '../backup/catalogue';
 import { assertCaughtUpWithPrimary, retryUntilCaughtUp } from './catch-up';
-import {
-  withScratchCopy,
-  type ScratchCopyInputs,
-  type ScratchCopyEnvironment,
-} from './scratch-copy';
-import { runRestoreDrill, type RestoreDrillOptions } from './restore-drill';
+import { withScratchCopy, type ScratchCopyEnvironment } from './scratch-copy';
+import { runRestoreDrill } from './restore-drill';
 import { planRestore, type RestorePlan } from './plan';
 import { type WalSegmentSwitcher } from './wal-switcher';
-import { runRestorePreview } from './preview';
+import { runPreview, type PreviewOptions } from './preview';
 import { withOffSiteSource, type OffSiteSourceOptions } from './off-site-source';
-import { type RecoveryRequest } from './scratch-server';
 import { withWalReader } from './wal-records';
 import { type InstalledPrograms } from '../major-upgrade/installed-programs';
 import { rehearseUpgrade } from '../major-upgrade/rehearsal';
 import { clearScratchSpace, withScratchSpace, type ScratchVolumes } from './scratch-space';
 import { type OffSiteRecall } from '../off-site/recall';
 import { type OpenPreview } from './open-preview';
+import { toRecoveryProblem, type ScratchCopy } from './recovered-copy';
+import { TaskRunner, type TaskRun, type TaskStatus } from '../task-runner';
 
 export interface ScratchRestoreRunnerOptions
   extends Omit<ScratchCopyEnvironment, 'root'>, ScratchVolumes {
@@ -57,10 +52,11 @@ export interface ScratchRestoreRunnerOptions
   readonly previewPort: number;
 }
 
-interface ActiveRestore {
+type Status = TaskStatus<ScratchRestoreProgress>;
+
+interface ActiveRestore extends TaskRun<Status> {
   readonly order: ScratchRestoreInstruction;
   readonly settings: InstanceSettings;
-  readonly abort: AbortController;
   /** Damaged off-site objects by name. */
   readonly damaged: Map<string, UploadPart>;
 }
@@ -73,11 +69,6 @@ interface Source {
   readonly root: string;
 }
 
-interface Attempt {
-  readonly plan: RestorePlan;
-  readonly copy: ScratchCopyInputs;
-}
-
 /** The text that psql prints for the boolean value true. */
 const TRUE = 't';
 const UNARCHIVED_WAL_CAVEAT =
@@ -85,22 +76,20 @@ const UNARCHIVED_WAL_CAVEAT =
 
 export class ScratchRestoreRunner {
   readonly #options: ScratchRestoreRunnerOptions;
-  #active: ActiveRestore | null = null;
+  readonly #runner: TaskRunner<ScratchRestoreInstruction, Status>;
   #walSwitcher: WalSegmentSwitcher | null = null;
-  #progress: ScratchRestoreProgress | null = null;
   #open: OpenPreview | null = null;
-  /** Serializes the restores, because they share one scratch directory. */
-  #last: Promise<void>;
 
   constructor(options: ScratchRestoreRunnerOptions) {
     this.#options = options;
     // Remove temporary copies left by a previous process. This runs in the background to avoid
     // delaying startup.
-    this.#last = clearScratchSpace(options).catch((error: unknown) => {
+    const cleared = clearScratchSpace(options).catch((error: unknown) => {
       options.log.warn('Could not remove a leftover temporary database copy', {
         error: errorMessage(error),
       });
     });
+    this.#runner = new TaskRunner('Restore drill or preview', options.log, cleared);
   }
 
   /**
@@ -112,70 +101,52 @@ export class ScratchRestoreRunner {
   }
 
   report(): Pick<Report, 'scratchRestore'> {
-    const progress = this.#progress;
+    const last = this.#runner.progress;
+    const progress = last && { outcome: null, ...last };
     const isDumping = progress?.state === 'ready' && this.#open?.isDumping === true;
     return { scratchRestore: isDumping ? { ...progress, isDumping } : progress };
   }
 
   requirePreview(id: string): OpenPreview {
-    if (this.#open !== null && this.#progress?.id === id && this.#progress.state === 'ready') {
-      return this.#open;
-    }
+    const { progress } = this.#runner;
+    if (this.#open !== null && progress?.id === id && progress.state === 'ready') return this.#open;
     throw new OperatingError('refused', 'PreviewEnded', 'the preview is not running');
   }
 
   applyOrder(order: ScratchRestoreInstruction | null, settings: InstanceSettings): void {
-    if (order?.id === this.#active?.order.id) return;
-    this.abortBackgroundWork('the request was cancelled');
-    if (order === null || this.#progress?.id === order.id) return;
-    const active = {
-      order,
-      settings,
-      abort: new AbortController(),
-      damaged: new Map<string, UploadPart>(),
-    };
-    this.#active = active;
-    this.#setStatus(order, { state: 'running', words: 'starting' });
-    this.#last = this.#last.then(async () => await this.#execute(active));
+    if (order === null) return void this.giveUp('the request was cancelled');
+    this.#runner.start(order, { kind: order.kind }, (run) =>
+      this.#execute({ ...run, order, settings, damaged: new Map() }),
+    );
   }
 
-  abortBackgroundWork(because: string): void {
-    if (this.#active === null) return;
-    const { order, abort } = this.#active;
-    this.#setStatus(order, { state: 'given up', words: because });
-    this.#active = null;
-    abort.abort();
+  /** Aborts the current restore, which the operator then repeats. Resolves after its cleanup. */
+  giveUp(because: string): Promise<void> {
+    return this.#runner.abandon({ state: 'given up', words: because, outcome: null });
   }
 
-  /** Aborts the current restore and waits for its cleanup. */
-  async close(because = 'the instance manager is shutting down'): Promise<void> {
-    this.abortBackgroundWork(because);
-    await this.#last;
+  async close(): Promise<void> {
+    this.#runner.close();
+    await this.giveUp('the instance manager is shutting down');
   }
 
-  async #execute(active: ActiveRestore): Promise<void> {
-    const { log } = this.#options;
-    const { order, abort } = active;
-    const { id, kind } = order;
-    log.info('Restore drill or preview started', { id, kind });
+  async #execute(active: ActiveRestore): Promise<Status> {
+    const { abort, signal, damaged } = active;
     const outcome = await withScratchSpace(this.#options, abort, (root) =>
       this.#runRestore(active, root),
-    ).catch((error: unknown): ScratchRestoreOutcome => {
-      const problem = problemOf(abort.signal.aborted ? abort.signal.reason : error);
-      return { backup: null, restoredTo: null, durations: ZERO_RESTORE_DURATIONS, problem };
-    });
+    ).catch((error: unknown) => ({
+      ...NOTHING_RESTORED,
+      problem: toRecoveryProblem(signal.aborted ? signal.reason : error, 'RestoreFailed'),
+    }));
     const words = outcome.problem?.message ?? `completed ${formatRestoreOutcome(outcome)}`;
-    log.info('Restore drill or preview finished', { id, kind, words });
-    const damage =
-      active.damaged.size === 0 ? {} : { damage: buildCorruptionReport(active.damaged) };
-    this.#setStatus(order, { state: 'ended', words, outcome: { ...outcome, ...damage } });
-    if (this.#active === active) this.#active = null;
+    const damage = damaged.size === 0 ? {} : { damage: buildCorruptionReport(damaged) };
+    return { state: 'ended', words, outcome: { ...outcome, ...damage } };
   }
 
   async #runRestore(active: ActiveRestore, root: string): Promise<ScratchRestoreOutcome> {
     const { archive, backups, recall, remote, log } = this.#options;
-    const { order, settings, abort, damaged } = active;
-    const work = { signal: abort.signal, onProgress: this.#progressReporter(order) };
+    const { order, settings, signal, onProgress, damaged } = active;
+    const work = { signal, onProgress };
     const primary = await this.#primaryPosition(active);
     if (order.isRemote === true) {
       const download = { ...work, spec: settings.archive.remote, damaged, primary };
@@ -211,17 +182,17 @@ export class ScratchRestoreRunner {
   }
 
   /** Returns the primary's WAL position, which a drill must reach. Returns null for a preview. */
-  async #primaryPosition({ order, abort }: ActiveRestore): Promise<WalEndPosition | null> {
+  async #primaryPosition({ order, signal }: ActiveRestore): Promise<WalEndPosition | null> {
     if (order.kind !== 'drill') return null;
     const walSwitcher = this.#walSwitcher;
     if (walSwitcher === null) {
       throw new Error('could not start the restore drill: the server is still starting');
     }
-    return await retryUntilCaughtUp(async () => await walSwitcher.position(), abort.signal);
+    return await retryUntilCaughtUp(async () => await walSwitcher.position(), signal);
   }
 
   async #plan(
-    { order, abort }: ActiveRestore,
+    { order, signal, onProgress }: ActiveRestore,
     source: Source,
     primary: WalEndPosition | null,
   ): Promise<RestorePlan> {
@@ -235,16 +206,16 @@ export class ScratchRestoreRunner {
         planRestore(order, { ...source, records, completeUntilMs }),
       );
     if (primary !== null) {
-      this.#progressReporter(order)(`waiting for WAL up to ${primary.lsn} to be archived`);
+      onProgress(`waiting for WAL up to ${primary.lsn} to be archived`);
       return await retryUntilCaughtUp(async () => {
         const plan = await planUntil(null);
         assertCaughtUpWithPrimary(plan.expected, primary, plan.wal.histories);
         return plan;
-      }, abort.signal);
+      }, signal);
     }
     // On a busy machine, the last segment can take longer than one wait to be archived.
     const archiveWal = async (): Promise<number | null> => {
-      abort.signal.throwIfAborted();
+      signal.throwIfAborted();
       return (await this.#walSwitcher?.archive()) ?? null;
     };
     const completeUntilMs = (await archiveWal()) ?? (await archiveWal());
@@ -260,16 +231,15 @@ export class ScratchRestoreRunner {
     plan: RestorePlan,
   ): Promise<ScratchRestoreOutcome> {
     const { archive, catalogue, root } = source;
-    const { abort } = active;
     const environment = { ...this.#options, archive, root };
     let outcome: ScratchRestoreOutcome | null = null;
-    abort.signal.throwIfAborted();
+    active.signal.throwIfAborted();
     const lease = await catalogue.leaseChain(plan.backup);
     try {
-      outcome = await withScratchCopy(environment, { plan, lease }, async (copy) =>
-        primary !== null
-          ? await this.#drill(active, { plan, copy }, primary)
-          : await this.#preview(active, { plan, copy }),
+      outcome = await withScratchCopy(environment, { ...active, plan, lease }, (copy) =>
+        primary === null
+          ? this.#preview(active, plan, copy)
+          : this.#drill(active, plan, copy, primary),
       );
       return outcome;
     } finally {
@@ -282,116 +252,48 @@ export class ScratchRestoreRunner {
    * Schedules a verification of the local backups after any failure, because a damaged backup can
    * cause errors at any stage.
    */
-  #scheduleVerification({ order, abort }: ActiveRestore, { chain }: BackupPin): void {
-    if (order.isRemote === true || abort.signal.aborted) return;
+  #scheduleVerification({ order, signal }: ActiveRestore, { chain }: BackupPin): void {
+    if (order.isRemote === true || signal.aborted) return;
     for (const { backup } of chain) this.#options.backups.suspect(backup.id);
   }
 
   async #drill(
-    { order, settings, abort }: ActiveRestore,
-    { plan, copy }: Attempt,
+    { order: { query, upgrade: wanted }, settings, signal, onProgress }: ActiveRestore,
+    { target: { timeline }, wal }: RestorePlan,
+    copy: ScratchCopy,
     primary: WalEndPosition,
   ): Promise<ScratchRestoreOutcome> {
-    const { signal } = abort;
-    const {
-      backup,
-      target: { timeline },
-    } = plan;
-    const query = { name: 'the validation query in the cluster file', database: settings.database };
-    const { restoredTo, durations, problem, upgrade } = await runRestoreDrill(
+    const { database, owner: role } = settings;
+    const name = 'the validation query in the cluster file';
+    const rehearsal = { scratch: copy.scratch, programs: this.#options.programs, settings, signal };
+    const { backup, restoredTo, durations, problem, upgrade } = await runRestoreDrill(
+      { ...copy, recovery: { ...copy.recovery, target: { ...DRILL_RECOVERY_TARGET, timeline } } },
       {
-        ...this.#recoveryOf(order, settings, { plan, copy }),
-        target: { ...DRILL_RECOVERY_TARGET, timeline },
-        backup,
-        queries:
-          order.query === null
-            ? []
-            : [{ ...query, role: settings.owner, query: order.query, expect: TRUE }],
+        queries: query === null ? [] : [{ name, database, role, query, expect: TRUE }],
+        rehearse: async (server) => {
+          if (wanted === undefined) return undefined;
+          onProgress(`rehearsing the upgrade to PostgreSQL ${wanted.to}`);
+          return await rehearseUpgrade(server, { ...wanted, ...rehearsal });
+        },
       },
-      {
-        ...copy.options,
-        unpackBackup: async () => await copy.unpackBackup(signal, this.#progressReporter(order)),
-        ...this.#upgradeRehearsal({ order, settings, abort }, copy),
-      },
-      signal,
     );
     const end = { timeline, lsn: restoredTo?.lsn ?? '0/0' };
-    const shortfall = verifyDrillEndLsn(end, primary, plan.wal.histories);
+    const shortfall = verifyDrillEndLsn(end, primary, wal.histories);
     const rehearsed = upgrade === undefined || shortfall !== null ? {} : { upgrade };
     return { backup, restoredTo, durations, problem: problem ?? shortfall, ...rehearsed };
   }
 
-  #upgradeRehearsal(
-    { order, settings, abort: { signal } }: Omit<ActiveRestore, 'damaged'>,
-    { options: { scratch } }: ScratchCopyInputs,
-  ): Pick<RestoreDrillOptions, 'rehearseUpgrade'> {
-    const { upgrade } = order;
-    if (upgrade === undefined) return {};
-    const { programs } = this.#options;
-    return {
-      rehearseUpgrade: async (server) => {
-        this.#progressReporter(order)(`rehearsing the upgrade to PostgreSQL ${upgrade.to}`);
-        return await rehearseUpgrade(server, { ...upgrade, scratch, programs, settings, signal });
-      },
-    };
-  }
-
   async #preview(
-    { order, settings, abort }: ActiveRestore,
-    { plan, copy }: Attempt,
+    { order, settings, setStatus }: ActiveRestore,
+    { caveat }: RestorePlan,
+    copy: ScratchCopy,
   ): Promise<ScratchRestoreOutcome> {
-    const preview = {
-      copy,
-      backup: plan.backup,
-      recovery: this.#recoveryOf(order, settings, { plan, copy }),
-      access: { port: this.#options.previewPort, hba: settings.hba },
-      reportProgress: this.#progressReporter(order),
-      isForDump: order.isForDump === true,
-      onReady: (message: string, outcome: ScratchRestoreOutcome, open: OpenPreview) => {
-        this.#open = open;
-        const words = plan.caveat === null ? message : `${message}; ${plan.caveat}`;
-        this.#setStatus(order, { state: 'ready', words, outcome });
-      },
+    const access = { port: this.#options.previewPort, hba: settings.hba };
+    const onReady: PreviewOptions['onReady'] = ({ message, outcome }, open) => {
+      this.#open = open;
+      const words = caveat === null ? message : `${message}; ${caveat}`;
+      setStatus({ state: 'ready', words, outcome });
     };
-    return await runRestorePreview(preview, abort.signal);
+    return await runPreview({ ...copy, access }, { onReady, isForDump: order.isForDump === true });
   }
-
-  #recoveryOf(
-    order: ScratchRestoreInstruction,
-    settings: InstanceSettings,
-    { plan, copy }: Attempt,
-  ): RecoveryRequest {
-    const reportProgress = this.#progressReporter(order);
-    const { target, expected, isBehindAll } = plan;
-    const { restoreCommand, inspectArchive } = copy;
-    const onProgress: RecoveryRequest['onProgress'] = ({ share }) =>
-      reportProgress(`replaying WAL, ${share}`);
-    const parameters = selectScratchParameters(settings);
-    return {
-      target,
-      expected,
-      isBehindAll,
-      parameters,
-      restoreCommand,
-      inspectArchive,
-      onProgress,
-    };
-  }
-
-  #progressReporter(order: ScratchRestoreInstruction): (words: string) => void {
-    return (words) => this.#setStatus(order, { state: 'running', words });
-  }
-
-  /** Updates the reported status. Late updates from an earlier restore are ignored. */
-  #setStatus(
-    { id }: ScratchRestoreInstruction,
-    status: Pick<ScratchRestoreProgress, 'state' | 'words'> & Partial<ScratchRestoreProgress>,
-  ): void {
-    if (this.#active?.order.id === id) this.#progress = { id, outcome: null, ...status };
-  }
-}
-
-function problemOf(error: unknown): RecoveryProblem {
-  const reason = error instanceof OperatingError ? error.code : 'RestoreFailed';
-  return { reason, message: errorMessage(error) };
 }

@@ -136,7 +136,7 @@ export function connectArchives(
     backups,
     log,
     recall,
-    freeSpace: () => scratchRestores.close('a restore needs the disk space'),
+    freeSpace: () => scratchRestores.giveUp('a restore needs the disk space'),
     ensureArchiveOpen: async () => await prepareForRestore({ ...dependencies, state }),
     reachedPositions: () => {
       const { assignment, reachedPositions } = state.values;

@@ -35,12 +35,12 @@ async function obey(call: Call): Promise<unknown> {
     }
     case 'drill': {
       calling = new AbortController();
-      const { backup } = call.copy;
-      const options = {
-        ...(await optionsOf(call.copy)),
-        unpackBackup: async (path: string) => await materialise(backup, path),
-      };
-      return await runRestoreDrill({ ...call.order, backup: 'b1' }, options, calling.signal);
+      const options = await optionsOf(call.copy);
+      const { queries, ...recovery } = call.order;
+      const unpackBackup = async () =>
+        await materialise(call.copy.backup, options.scratch.dataDirectory);
+      const copy = { ...options, backup: 'b1', unpackBackup, recovery, signal: calling.signal };
+      return await runRestoreDrill(copy, { queries });
     }
     case 'query':
       return await throwaway?.connection.query(call.text, { timeoutMs: 10_000 });

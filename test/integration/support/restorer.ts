@@ -5,7 +5,7 @@ import { resolve } from 'node:path';
 import { OperatingError } from '../../../src/core/base/errors';
 import { type RecoveryResult } from '../../../src/core/backups/restore/recovery';
 import { type Reason } from '../../../src/core/base/reasons';
-import { type DrillRequest, type DrillReport } from '../../../src/instance/restore/restore-drill';
+import { type DrillOptions, type DrillReport } from '../../../src/instance/restore/restore-drill';
 import {
   type RecoveryRequest,
   type RecoveryProgress,
@@ -23,7 +23,7 @@ export interface Copy {
 
 export type Call =
   | { readonly kind: 'recover'; readonly copy: Copy; readonly order: RecoveryRequest }
-  | { readonly kind: 'drill'; readonly copy: Copy; readonly order: Omit<DrillRequest, 'backup'> }
+  | { readonly kind: 'drill'; readonly copy: Copy; readonly order: RecoveryRequest & DrillOptions }
   | { readonly kind: 'query'; readonly text: string }
   | { readonly kind: 'call off' | 'remove' }
   | { readonly kind: 'clear'; readonly scratch: string };
@@ -68,7 +68,7 @@ export class Restorer {
     return (await this.#call({ kind: 'recover', copy, order })) as Recovered;
   }
 
-  async drill(copy: Copy, order: Omit<DrillRequest, 'backup'>): Promise<DrillReport> {
+  async drill(copy: Copy, order: RecoveryRequest & DrillOptions): Promise<DrillReport> {
     return (await this.#call({ kind: 'drill', copy, order })) as DrillReport;
   }
 

@@ -17,6 +17,13 @@ import { describeRecoveryTarget } from './target';
 
 export const ZERO_RESTORE_DURATIONS: RestoreDurations = { unpackMs: 0, recoverMs: 0, checkMs: 0 };
 
+export const NOTHING_RESTORED: ScratchRestoreOutcome = {
+  backup: null,
+  restoredTo: null,
+  durations: ZERO_RESTORE_DURATIONS,
+  problem: null,
+};
+
 /**
  * The recovery target for restore drills. Drills replay all WAL, as a real disaster recovery would.
  */
