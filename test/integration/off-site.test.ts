@@ -165,6 +165,8 @@ describe('an off-site copy', function () {
   ): Promise<ScratchRestoreOutcome | null> => {
     const order = {
       kind: 'drill',
+      upgrade: null,
+      isForDump: false,
       target: DRILL_RECOVERY_TARGET,
       backup: null,
       isRemote: true,

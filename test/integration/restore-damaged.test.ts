@@ -37,6 +37,9 @@ describe('an in-place restore with damaged backups', function () {
     const scratchRestore = {
       id: 'd1',
       kind: 'drill',
+      isRemote: false,
+      upgrade: null,
+      isForDump: false,
       target: wish.target,
       backup: null,
       query: null,

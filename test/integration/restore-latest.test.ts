@@ -156,6 +156,9 @@ describe('a restore to latest', function () {
     const scratchRestore = {
       id: 'd1',
       kind: 'drill',
+      isRemote: false,
+      upgrade: null,
+      isForDump: false,
       target: DRILL_RECOVERY_TARGET,
       backup: null,
       query,

@@ -39,7 +39,16 @@ describe('a drill of a cluster with preloaded libraries', function () {
   async function drill(id: string, query: string): Promise<void> {
     server.leader.assign('pg1', primaryWith(), {
       settings: settingsWith({ parameters: PRELOADED }),
-      scratchRestore: { id, kind: 'drill', target: DRILL_RECOVERY_TARGET, backup: null, query },
+      scratchRestore: {
+        id,
+        kind: 'drill',
+        isRemote: false,
+        upgrade: null,
+        isForDump: false,
+        target: DRILL_RECOVERY_TARGET,
+        backup: null,
+        query,
+      },
     });
     const { report } = await server.leader.until(
       'pg1',

@@ -124,6 +124,9 @@ describe('a scratch restore', function () {
     return {
       id,
       kind: 'drill',
+      isRemote: false,
+      upgrade: null,
+      isForDump: false,
       target: DRILL_RECOVERY_TARGET,
       backup: null,
       query: null,

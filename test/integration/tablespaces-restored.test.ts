@@ -94,7 +94,16 @@ describe('restored tablespaces', function () {
       const query = `select count(*) = ${count} and sum(n) = ${sum} and (select sum(n) = 7 from t_${format}) from numbers_old`;
       orders += 1;
       const scratchRestore: ScratchRestoreInstruction = {
-        ...{ id: `c${orders}`, kind: 'drill', target: DRILL_RECOVERY_TARGET, backup, query },
+        ...{
+          id: `c${orders}`,
+          kind: 'drill',
+          isRemote: false,
+          upgrade: null,
+          isForDump: false,
+          target: DRILL_RECOVERY_TARGET,
+          backup,
+          query,
+        },
       };
       servers.tell({ scratchRestore });
       const { report } = await servers.until(

@@ -219,6 +219,9 @@ describe('tablespaces with PostgreSQL', function () {
       ...{
         id: `c${orders}`,
         kind: 'drill',
+        isRemote: false,
+        upgrade: null,
+        isForDump: false,
         target: DRILL_RECOVERY_TARGET,
         backup: null,
         query: null,

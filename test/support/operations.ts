@@ -5,18 +5,21 @@
 import { type ImportTask } from '../../src/core/model/types/import';
 import { type MajorUpgradePhase } from '../../src/core/model/types/major-upgrade';
 import { type OperationKind } from '../../src/core/model/types/operations';
-import { DRILL_RECOVERY_TARGET } from '../../src/core/backups/restore/scratch-restore';
+import {
+  buildScratchRestoreRequest,
+  DRILL_RECOVERY_TARGET,
+} from '../../src/core/backups/restore/scratch-restore';
 import { type ClusterSnapshot } from '../../src/core/model/situation';
 import {
   type ClusterState,
   type RoleChange,
   type RoleChangePhase,
 } from '../../src/core/model/state';
-import { recordScratchRestoreRequest } from '../../src/core/reconcile/transitions/backups';
 import { requestUpgradeBackup } from '../../src/core/reconcile/transitions/major-upgrade';
 import { BACKUP } from './healthy';
 import { afterRecord, running, spec, withReport, withState } from './world';
 import { createRoleChange } from '../../src/core/reconcile/transitions/role-changes';
+import { recordTaskRequest } from '../../src/core/reconcile/transitions/tasks';
 
 export const DUMP = {
   ...BACKUP,
@@ -48,15 +51,8 @@ const upgrade = (phase: MajorUpgradePhase): ClusterSnapshot =>
 
 export const FOLLOWING: ImportTask = { secret: 'old', phase: 'following', since: at, notes: [] };
 const order = { id: 'r1', target: DRILL_RECOVERY_TARGET, backup: null, by, at };
-const drill = {
-  kind: 'drill',
-  target: DRILL_RECOVERY_TARGET,
-  backup: null,
-  server: null,
-  by,
-  at,
-} as const;
-const load = { request: { backup: DUMP.id, database: 'app', replace: true, by, at }, begun: null };
+const drill = buildScratchRestoreRequest({ by, at });
+const load = { backup: DUMP.id, database: 'app', replace: true, requiresAllRows: false, by, at };
 const begun = { server: 'pg1', bootId: idle.observation.reports['pg1']!.report.bootId, term: 1 };
 const UPGRADE_PHASES = [
   'preparing',
@@ -82,8 +78,8 @@ export const RUNNING: Readonly<Record<OperationKind, readonly ClusterSnapshot[]>
   restart: [having({ restart: { id: 'r', servers: ['pg3'] } })],
   reclone: [having({ reclones: { pg3: { id: 'c', by } } })],
   backup: [afterRecord(having(requestUpgradeBackup(state, null, at)))],
-  drill: [afterRecord(having(recordScratchRestoreRequest(state, drill)))],
-  load: [afterRecord(having({ load }))],
+  drill: [afterRecord(having(recordTaskRequest(state, drill)))],
+  load: [afterRecord(having(recordTaskRequest(state, load)))],
   fileLoad: [having({ fileLoads: [{ id: 'f', by, hasBegun: true, checkedAt: at }] })],
   restore: [
     having({ restore: { server: 'pg1', wanted: null, current: order, decision: null } }),

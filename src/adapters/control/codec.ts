@@ -9,6 +9,7 @@ import { type DecisionRecording } from '../../core/reconcile/leader-memory/recor
 import { fromStoredNames, toStoredNames } from '../stored/renaming';
 import { SPEC_RECORD_FIELDS } from '../stored/spec-record';
 import { STATE_FIELDS } from '../stored/state-record';
+import { SCRATCH_RESTORE_OPTIONS } from '../stored/tasks';
 
 const REPORT = {
   currentAssignment: 'obeys',
@@ -20,7 +21,7 @@ const REPORT = {
 const ASSIGNMENT = {
   settings: { delayed: 'late' },
   plannedRestore: 'prospect',
-  scratchRestore: 'rehearsal',
+  scratchRestore: ['rehearsal', SCRATCH_RESTORE_OPTIONS],
 } as const;
 
 const RESPONSE = { assignment: ASSIGNMENT } as const;

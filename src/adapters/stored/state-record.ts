@@ -15,6 +15,7 @@ import { truncateStateRecord } from '../../core/reconcile/record-size';
 import { setDataLossRecords } from '../../core/reconcile/transitions/losses';
 import { IDENTITY_FIELDS } from './identity-record';
 import { fromStoredNames, OMITTED, toStoredNames, VALUES, type NameTable } from './renaming';
+import { BACKUP_TASK, LOAD_TASK, SCRATCH_RESTORE_TASK } from './tasks';
 
 interface StoredState extends ClusterState {
   /**
@@ -41,7 +42,9 @@ export const STATE_FIELDS: NameTable = {
   restart: { rollout: { primary: { [VALUES]: { switchover: 'relieved' } } } },
   lastBackup: BACKUP_RESULT,
   scheduleFailures: BACKUP_RESULT,
-  scratchRestore: 'rehearsal',
+  backup: BACKUP_TASK,
+  load: LOAD_TASK,
+  scratchRestore: ['rehearsal', SCRATCH_RESTORE_TASK],
   lastRestore: { message: 'words' },
   losses: { isDiscarded: 'isGivenUp' },
   change: { stopEvidence: 'harmless', cause: { [VALUES]: { restart: 'turn' } } },

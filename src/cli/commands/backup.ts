@@ -1,9 +1,5 @@
 /** `pgswarm backup` requests a backup, and `pgswarm backups` lists the existing ones. */
-import {
-  type BackupMethod,
-  type BackupRequest,
-  type BackupResult,
-} from '../../core/model/types/backup';
+import { type BackupMethod } from '../../core/model/types/backup';
 import { describeScheduleFailure } from '../../core/backups/health';
 import { parseBackupWarnings } from '../../core/backups/warnings';
 import { buildBackupStatuses } from '../../core/reporting/backup-status';
@@ -12,10 +8,7 @@ import {
   type ScheduleStatus,
   type ClusterStatus,
 } from '../../core/reporting/status';
-import { findBackupResult } from '../../core/reconcile/request-outcome';
 import { describePendingRetention } from '../../core/backups/retention/active-policy';
-import { type ClusterState } from '../../core/model/state';
-import { recordBackupResult, recordBackupRequest } from '../../core/reconcile/transitions/backups';
 import { readActiveSpec, readState } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { loadClusterWithReports } from '../operator/leader';
@@ -23,9 +16,9 @@ import { describeUnlistedBackups } from '../text/unlisted-backups';
 import { wrapText, serializeOutput, formatTable, type OutputFormat } from '../text/output';
 import { type CliPorts } from '../ports';
 import { formatAge, formatByteCount } from '../text/quantity-text';
-import { assertHasPrimary, submitRequest } from '../submit-request';
 import { requireServer } from '../servers';
-import { describeDiscardedRequest, waitForRequest } from '../wait';
+import { buildBackupRequest } from '../../core/backups/backup';
+import { cancelTask, requireTaskResult, submitTask, waitForTask } from '../tasks';
 
 export interface BackupOptions {
   readonly server?: string;
@@ -45,9 +38,16 @@ export async function runBackup(
   options: BackupOptions,
 ): Promise<ExitCode> {
   const spec = await readActiveSpec(ports.connect().store, cluster);
-  if (options.cancel === true) return await cancel(ports, cluster);
+  if (options.cancel === true) {
+    return await cancelTask(
+      ports,
+      cluster,
+      'backup',
+      'Backup cancelled. Its partial files will be removed.',
+    );
+  }
   if (options.server !== undefined) requireServer(spec, options.server);
-  const request: BackupRequest = {
+  const request = buildBackupRequest({
     method: options.method,
     incremental: options.incremental ?? false,
     format: options.plain === true ? 'plain' : 'tar',
@@ -55,27 +55,24 @@ export async function runBackup(
     server: options.server ?? null,
     by: ports.user,
     at: ports.now().toISOString(),
-  };
+  });
   if (request.incremental && request.method !== 'base') {
     throw createCommandError('MethodUnsuitable', 'Only base backups can be incremental.');
   }
   if (request.method === 'dump') await waitForAutomaticBackup(ports, cluster, options.wait);
-  const { after } = await submitRequest(ports, cluster, {
-    verb: 'backup',
-    message: `${ports.user} requested a ${request.method} backup`,
-    operation: { kind: 'backup' },
-    grant: (state) => {
-      assertHasPrimary(state);
-      // Only an automatic backup can be in progress here.
-      return recordBackupRequest(cancelBackup(state, ports.user, request.at), request);
-    },
-  });
-  const result = await waitForBackup(ports, after, request, options.wait);
+  const ended = await waitForTask(
+    ports,
+    await submitTask(ports, cluster, request),
+    'backup',
+    options,
+  );
+  const result = requireTaskResult(ended, 'backup');
   if (result.problem !== null) {
     throw createCommandError('BackupFailed', `Backup ${result.id} failed: ${result.problem}`);
   }
   ports.output.print(`Backup ${result.id} completed on ${result.server} and passed verification.`);
-  for (const remark of result.remarks) ports.output.note(remark);
+  const taken = buildBackupStatuses(ended.view).filter(({ id }) => id === result.id);
+  for (const remark of taken.flatMap(backupRemarks)) ports.output.note(remark);
   ports.output.print(`See: pgswarm backups ${cluster}`);
   return EXIT_SUCCESS;
 }
@@ -84,70 +81,12 @@ export async function runBackup(
 async function waitForAutomaticBackup(
   ports: CliPorts,
   cluster: string,
-  seconds: number,
+  wait: number,
 ): Promise<void> {
-  const submitted = (await readState(ports.connect().store, cluster))?.value;
-  const isPending = ({ backup }: ClusterState): boolean => backup?.request.isAutomatic === true;
-  if (submitted === undefined || !isPending(submitted)) return;
+  const state = (await readState(ports.connect().store, cluster))?.value;
+  if (state?.backup?.request.isAutomatic !== true) return;
   const goalDescription = 'the automatic backup, before requesting the dump';
-  await waitForRequest(ports, {
-    cluster,
-    seconds,
-    submitted,
-    goalDescription,
-    progressRule: 'backup-waits',
-    isPending,
-  });
-}
-
-function cancelBackup(state: ClusterState, by: string, at: string): ClusterState {
-  if (state.backup === null) return state;
-  const { begun } = state.backup;
-  const result = { id: begun?.order.id ?? 'not begun', server: begun?.server ?? '-', at };
-  return recordBackupResult(state, {
-    ...result,
-    problem: `called off by ${by}`,
-    isCancelled: true,
-  });
-}
-
-async function cancel(ports: CliPorts, cluster: string): Promise<ExitCode> {
-  const at = ports.now().toISOString();
-  const { before, after } = await submitRequest(ports, cluster, {
-    verb: 'backup',
-    message: `${ports.user} cancelled the backup`,
-    grant: (state) => cancelBackup(state, ports.user, at),
-  });
-  ports.output.print(
-    before === after
-      ? 'No backup is in progress.'
-      : 'Backup cancelled. Its partial files will be removed.',
-  );
-  return EXIT_SUCCESS;
-}
-
-async function waitForBackup(
-  ports: CliPorts,
-  submitted: ClusterState,
-  { at }: BackupRequest,
-  seconds: number,
-): Promise<BackupResult & { readonly remarks: readonly string[] }> {
-  const { cluster } = submitted;
-  const ended = await waitForRequest(ports, {
-    cluster,
-    seconds,
-    submitted,
-    goalDescription: 'the backup to complete',
-    progressRule: 'backup-waits',
-    isPending: ({ backup }) => backup?.request.at === at,
-  });
-  const result = findBackupResult(ended);
-  if (result === null) {
-    const text = `Could not find the result of the backup. ${describeDiscardedRequest(ended.current, 'backup', at)}`;
-    throw createCommandError('BackupUnknown', text);
-  }
-  const taken = buildBackupStatuses(ended.view).filter(({ id }) => id === result.id);
-  return { ...result, remarks: taken.flatMap(backupRemarks) };
+  await waitForTask(ports, state, 'backup', { wait, goalDescription });
 }
 
 export interface ListBackupsOptions {

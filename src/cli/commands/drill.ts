@@ -3,23 +3,14 @@
  * long the restore took.
  */
 import {
-  DRILL_RECOVERY_TARGET,
+  buildScratchRestoreRequest,
   formatRestoreOutcome,
 } from '../../core/backups/restore/scratch-restore';
-import {
-  type ScratchRestoreRequest,
-  type ScratchRestoreResult,
-} from '../../core/model/types/restore';
-import { findScratchRestoreResult } from '../../core/reconcile/request-outcome';
-import { type ClusterState } from '../../core/model/state';
-import { recordScratchRestoreRequest } from '../../core/reconcile/transitions/backups';
 import { readActiveSpec } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
-import { assertHasPrimary, submitRequest } from '../submit-request';
 import { requireServer } from '../servers';
-import { describeDiscardedRequest, waitForRequest } from '../wait';
-import { cancelOperations } from '../../core/reconcile/transitions/cancellation';
+import { cancelTask, requireTaskResult, submitTask, waitForTask } from '../tasks';
 
 export interface DrillOptions {
   readonly server?: string;
@@ -36,36 +27,28 @@ export async function run(
   { server, wait, remote, cancel }: DrillOptions,
 ): Promise<ExitCode> {
   const spec = await readActiveSpec(ports.connect().store, cluster);
-  if (cancel === true) return await cancelDrill(ports, cluster);
+  if (cancel === true) {
+    return await cancelTask(
+      ports,
+      cluster,
+      'drill',
+      'Restore drill cancelled. The temporary copy will be deleted.',
+    );
+  }
   if (server !== undefined) requireServer(spec, server);
   const isRemote = remote ?? spec.backup.drill?.remote ?? false;
   if (isRemote && spec.archive.remote === undefined) {
     const message = `Cannot run an off-site restore drill: spec.archive.remote is not set for ${cluster}.`;
     throw createCommandError('RemoteMissing', message);
   }
-  const request: ScratchRestoreRequest = {
-    kind: 'drill',
-    target: DRILL_RECOVERY_TARGET,
-    backup: null,
+  const request = buildScratchRestoreRequest({
     server: server ?? spec.backup.drill?.server ?? null,
-    ...(isRemote ? { isRemote } : {}),
+    isRemote,
     by: ports.user,
     at: ports.now().toISOString(),
-  };
-  const { after } = await submitRequest(ports, cluster, {
-    verb: 'drill',
-    message: `${ports.user} requested a restore drill`,
-    operation: { kind: 'drill' },
-    grant: (state) => {
-      assertHasPrimary(state);
-      return recordScratchRestoreRequest(state, request);
-    },
   });
-  const result = await waitForDrill(ports, after, request, wait);
-  return printResult(ports, result, isRemote);
-}
-
-function printResult(ports: CliPorts, result: ScratchRestoreResult, isRemote: boolean): ExitCode {
+  const submitted = await submitTask(ports, cluster, request);
+  const result = requireTaskResult(await waitForTask(ports, submitted, 'drill', { wait }), 'drill');
   const { problem, server: on } = result;
   if (problem !== null) {
     throw createCommandError(problem.reason, `Restore drill failed on ${on}: ${problem.message}`);
@@ -75,42 +58,4 @@ function printResult(ports: CliPorts, result: ScratchRestoreResult, isRemote: bo
   );
   if (result.damage !== undefined) ports.output.print(`Warning: ${result.damage.message}.`);
   return EXIT_SUCCESS;
-}
-
-async function cancelDrill(ports: CliPorts, cluster: string): Promise<ExitCode> {
-  const { before, after } = await submitRequest(ports, cluster, {
-    verb: 'drill',
-    message: `${ports.user} cancelled the restore drill`,
-    grant: (state) =>
-      state.scratchRestore?.request.kind === 'drill'
-        ? cancelOperations(state, ['drill'], `${ports.user} cancelled it`)
-        : state,
-  });
-  ports.output.print(
-    before === after
-      ? 'No restore drill is in progress.'
-      : 'Restore drill cancelled. The temporary copy will be deleted.',
-  );
-  return EXIT_SUCCESS;
-}
-
-async function waitForDrill(
-  ports: CliPorts,
-  submitted: ClusterState,
-  { at }: ScratchRestoreRequest,
-  seconds: number,
-): Promise<ScratchRestoreResult> {
-  const { cluster } = submitted;
-  const ended = await waitForRequest(ports, {
-    cluster,
-    seconds,
-    submitted,
-    goalDescription: 'the restore drill to complete',
-    progressRule: 'rehearsal-waits',
-    isPending: ({ scratchRestore }) => scratchRestore?.request.at === at,
-  });
-  const result = findScratchRestoreResult(ended);
-  if (result !== null) return result;
-  const text = `Could not find the result of the restore drill. ${describeDiscardedRequest(ended.current, 'drill', at)}`;
-  throw createCommandError('DrillCalledOff', text);
 }

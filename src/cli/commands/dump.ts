@@ -92,7 +92,7 @@ async function* dumpAtTarget(
 ): AsyncGenerator<Buffer> {
   const { after, request } = await requestPreview(ports, cluster, options, { isForDump: true });
   try {
-    const { id, words } = await waitForPreview(ports, after, request, options.wait);
+    const { id, words } = await waitForPreview(ports, after, options.wait);
     for (const note of [`${words}.`, ...describeOmittedLosses(after.losses, request.target)]) {
       ports.output.note(note);
     }

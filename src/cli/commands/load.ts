@@ -6,25 +6,23 @@ import {
   describeLogicalReplicationLoadBlocker,
   describeUnloggedDataLoss,
 } from '../../core/backups/load';
-import { type DumpLoadRequest, type DumpLoadResult } from '../../core/model/types/backup';
+import { type DumpLoadRequest } from '../../core/model/types/backup';
 import { isBackupId } from '../../core/backups/names';
 import { describeOutdatedColumns } from '../../core/migration/major-upgrade/recomputation';
 import { type ClusterView } from '../../core/model/situation';
 import { type Spec } from '../../core/model/spec/spec';
 import { type BackupStatus, type ClusterStatus } from '../../core/reporting/status';
-import { recordDumpLoadRequest } from '../../core/reconcile/transitions/backups';
-import { readActiveSpec, readState } from '../cluster';
+import { readActiveSpec } from '../cluster';
 import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { loadClusterWithReports } from '../operator/leader';
 import { describeUnlistedBackups } from '../text/unlisted-backups';
 import { type CliPorts } from '../ports';
-import { assertHasPrimary, assertNoConflict, submitRequest } from '../submit-request';
+import { assertHasPrimary, assertNoConflict } from '../submit-request';
 import { loadLocalFile } from './load-file';
-import { addOperationInProgressHint, describeDiscardedRequest, waitForCluster } from '../wait';
-import { cancelOperations } from '../../core/reconcile/transitions/cancellation';
-import { PROTOCOL_0_4_0, PROTOCOL_0_6_0 } from '../../core/model/protocol';
+import { PROTOCOL_0_6_0 } from '../../core/model/protocol';
 import { type LoadDumpOptions } from './load-options';
+import { cancelTask, requireTaskResult, submitTask, waitForTask } from '../tasks';
 
 export { run as runOnPrevious } from './load-undo';
 
@@ -68,30 +66,21 @@ export async function run(
     const warning = `This will load ${describeDumpLoad({ database, backup })} into the primary (${status.primary ?? ''}) of cluster ${cluster}.${loss}`;
     await requireConfirmation(ports, { warning, expectedInput: database });
   }
-  const at = ports.now().toISOString();
   const request: DumpLoadRequest = {
     backup,
     database,
     replace,
-    ...(isLeftToPrimary && options.acceptDataLoss !== true ? { requiresAllRows: true } : {}),
+    requiresAllRows: isLeftToPrimary && options.acceptDataLoss !== true,
     by: ports.user,
-    at,
+    at: ports.now().toISOString(),
   };
-  await submitRequest(ports, cluster, {
-    verb: 'load',
-    message: `${ports.user} requested that ${describeDumpLoad(request)} be loaded`,
-    operation: { kind: 'load' },
-    grant: (state) => {
-      assertHasPrimary(state);
-      return recordDumpLoadRequest(state, request);
-    },
-  });
-  const { problem, server, outdatedColumns } = await waitForLoad(
+  const ended = await waitForTask(
     ports,
-    cluster,
-    request,
-    options.wait,
+    await submitTask(ports, cluster, request),
+    'load',
+    options,
   );
+  const { problem, server, outdatedColumns } = requireTaskResult(ended, 'load');
   if (problem !== null) throw createCommandError('LoadFailed', problem);
   ports.output.print(`Loaded ${describeDumpLoad(request)} on ${server}.`);
   if (outdatedColumns !== undefined) {
@@ -148,55 +137,7 @@ function assertNoSubscriptions({ subscriptions = [] }: Spec, database: string): 
   if (obstacle !== null) throw createCommandError('DatabaseReplicated', obstacle);
 }
 
-/** A running load of a backup stays in the record until the primary reports how it ended. */
-export async function cancel(ports: CliPorts, cluster: string): Promise<ExitCode> {
-  const { user } = ports;
-  const because = `${user} cancelled it`;
-  await assertCanCancel(ports, cluster);
-  const { before, after } = await submitRequest(ports, cluster, {
-    verb: 'load',
-    message: `${user} cancelled the load`,
-    grant: (state) =>
-      state.load?.begun == null
-        ? cancelOperations(state, ['load', 'fileLoad'], because)
-        : { ...state, load: { ...state.load, cancelledBy: user } },
-  });
-  ports.output.print(
-    before === after
-      ? 'No load is in progress.'
-      : `The load is being cancelled. Unless it was already complete, no database is changed. See: pgswarm events ${cluster}`,
-  );
-  return EXIT_SUCCESS;
-}
-
-async function assertCanCancel(ports: CliPorts, cluster: string): Promise<void> {
-  if ((await readState(ports.connect().store, cluster))?.value.load?.begun == null) return;
-  const report = (await loadClusterWithReports(ports, cluster)).view.primary?.report;
-  if (report == null || (report.protocol ?? 1) >= PROTOCOL_0_4_0) return;
-  const text = 'Could not cancel the load, because the primary runs a version before 0.4.0.';
-  throw createCommandError('VersionTooOld', text);
-}
-
-async function waitForLoad(
-  ports: CliPorts,
-  cluster: string,
-  { at }: DumpLoadRequest,
-  seconds: number,
-): Promise<DumpLoadResult> {
-  try {
-    const { view } = await waitForCluster(ports, {
-      cluster,
-      seconds,
-      goalDescription: 'the database to be loaded',
-      progressRule: 'load-waits',
-      isReached: ({ view: { state } }) => state.load?.request.at !== at,
-      refused: () => null,
-    });
-    const { lastLoad } = view.state;
-    if (lastLoad?.id === at) return lastLoad;
-    const text = `Could not determine whether the dump was loaded. ${describeDiscardedRequest(view.state, 'load', at)}`;
-    throw createCommandError('LoadUnknown', text);
-  } catch (error) {
-    throw addOperationInProgressHint(error, cluster);
-  }
+export function cancel(ports: CliPorts, cluster: string): Promise<ExitCode> {
+  const confirmation = `The load is being cancelled. Unless it was already complete, no database is changed. See: pgswarm events ${cluster}`;
+  return cancelTask(ports, cluster, 'load', confirmation);
 }

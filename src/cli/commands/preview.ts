@@ -3,7 +3,7 @@
  * so that the user can inspect the data while the cluster keeps running.
  */
 import {
-  describeScratchRestore,
+  buildScratchRestoreRequest,
   PREVIEW_LIFETIME_MS,
 } from '../../core/backups/restore/scratch-restore';
 import {
@@ -11,19 +11,15 @@ import {
   type ScratchRestoreRequest,
 } from '../../core/model/types/restore';
 import { formatDuration } from '../../core/base/quantities';
-import { findScratchRestoreResult } from '../../core/reconcile/request-outcome';
-import { type ClusterView } from '../../core/model/situation';
 import { type ClusterState } from '../../core/model/state';
-import { recordScratchRestoreRequest } from '../../core/reconcile/transitions/backups';
 import { readActiveSpec } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
-import { assertHasPrimary, submitRequest } from '../submit-request';
 import { parseRecoveryTargetOptions, type RecoveryTargetOptions } from '../restore-target';
 import { requireServer } from '../servers';
 import { describeOmittedLosses } from '../text/data-loss-text';
-import { describeDiscardedRequest, waitForRequest } from '../wait';
-import { cancelOperations } from '../../core/reconcile/transitions/cancellation';
+import { findTaskProgress } from '../../core/backups/tasks';
+import { cancelTask, requireTaskResult, submitTask, waitForTask } from '../tasks';
 
 export interface RestorePreviewCommandOptions extends RecoveryTargetOptions {
   readonly server?: string;
@@ -34,33 +30,22 @@ export async function requestPreview(
   ports: CliPorts,
   cluster: string,
   options: RestorePreviewCommandOptions,
-  purpose: Pick<ScratchRestoreRequest, 'isForDump'> = {},
+  { isForDump } = { isForDump: false },
 ): Promise<{ readonly after: ClusterState; readonly request: ScratchRestoreRequest }> {
   const spec = await readActiveSpec(ports.connect().store, cluster);
   const { server = null, backup = null } = options;
   const target = parseRecoveryTargetOptions(options);
   if (server !== null) requireServer(spec, server);
-  const at = ports.now().toISOString();
-  const by = ports.user;
-  const request: ScratchRestoreRequest = {
+  const origin = { by: ports.user, at: ports.now().toISOString() };
+  const request = buildScratchRestoreRequest({
     kind: 'preview',
     target,
     backup,
     server,
-    by,
-    at,
-    ...purpose,
-  };
-  const { after } = await submitRequest(ports, cluster, {
-    verb: 'restore',
-    message: `${ports.user} requested ${describeScratchRestore(request)}`,
-    operation: { kind: 'drill' },
-    grant: (state) => {
-      assertHasPrimary(state);
-      return recordScratchRestoreRequest(state, request);
-    },
+    isForDump,
+    ...origin,
   });
-  return { after, request };
+  return { after: await submitTask(ports, cluster, request), request };
 }
 
 export async function startRestorePreview(
@@ -69,7 +54,7 @@ export async function startRestorePreview(
   options: RestorePreviewCommandOptions,
 ): Promise<ExitCode> {
   const { after, request } = await requestPreview(ports, cluster, options);
-  const { words } = await waitForPreview(ports, after, request, options.wait);
+  const { words } = await waitForPreview(ports, after, options.wait);
   const { output } = ports;
   output.print(`${words}. Cluster ${cluster} is unchanged.`);
   for (const note of describeOmittedLosses(after.losses, request.target)) output.print(note);
@@ -81,56 +66,23 @@ export async function startRestorePreview(
   return EXIT_SUCCESS;
 }
 
-export async function endRestorePreview(ports: CliPorts, cluster: string): Promise<ExitCode> {
-  const { before, after } = await submitRequest(ports, cluster, {
-    verb: 'restore',
-    message: `${ports.user} ended the preview`,
-    grant: (state) =>
-      state.scratchRestore?.request.kind === 'preview'
-        ? cancelOperations(state, ['drill'], `${ports.user} ended it`)
-        : state,
-  });
-  ports.output.print(
-    before === after
-      ? `There is no preview of ${cluster}.`
-      : 'Preview ended. The temporary copy will be deleted.',
-  );
-  return EXIT_SUCCESS;
-}
+export const endRestorePreview = (ports: CliPorts, cluster: string): Promise<ExitCode> =>
+  cancelTask(ports, cluster, 'preview', 'Preview ended. The temporary copy will be deleted.');
 
 export async function waitForPreview(
   ports: CliPorts,
   submitted: ClusterState,
-  { at }: ScratchRestoreRequest,
-  seconds: number,
+  wait: number,
 ): Promise<ScratchRestoreProgress> {
-  const { cluster } = submitted;
-  const isPending = ({ scratchRestore }: ClusterState): boolean =>
-    scratchRestore?.request.at === at;
-  const ended = await waitForRequest(ports, {
-    cluster,
-    seconds,
-    submitted,
+  const ended = await waitForTask(ports, submitted, 'preview', {
+    wait,
     goalDescription: 'the preview to become ready',
-    progressRule: 'rehearsal-waits',
-    isPending,
-    isReached: ({ view }) => !isPending(view.state) || findReadyPreview(view) !== null,
+    isReady: (view) => findTaskProgress(view, 'scratchRestore')?.state === 'ready',
   });
-  const ready = isPending(ended.current) ? findReadyPreview(ended.view) : null;
-  if (ready !== null) return ready;
-  const problem = findScratchRestoreResult(ended)?.problem ?? null;
-  if (problem !== null) {
-    throw createCommandError(
-      problem.reason,
-      `Could not create a preview of ${cluster}: ${problem.message}`,
-    );
-  }
-  const reason = describeDiscardedRequest(ended.current, 'drill', at);
-  throw createCommandError('PreviewEnded', `Could not create a preview of ${cluster}. ${reason}`);
-}
-
-function findReadyPreview({ state, servers }: ClusterView): ScratchRestoreProgress | null {
-  const begun = state.scratchRestore?.begun ?? null;
-  const work = servers.find(({ name }) => name === begun?.server)?.report?.scratchRestore ?? null;
-  return work?.id === begun?.order.id && work?.state === 'ready' ? work : null;
+  // If the request is still pending, the wait has ended because the preview is ready.
+  const progress = findTaskProgress(ended.view, 'scratchRestore');
+  if (progress !== null && ended.pending === ended.current) return progress;
+  const { problem } = requireTaskResult(ended, 'preview');
+  const text = `Could not create a preview of ${submitted.cluster}: ${problem?.message ?? 'it has already ended'}`;
+  throw createCommandError(problem?.reason ?? 'PreviewEnded', text);
 }

@@ -3,7 +3,7 @@ import { checkBackupListStaleness } from '../model/evidence';
 import { isClosedForImport } from '../model/import-task';
 import { isUploadSuspended } from './off-site/uploader';
 import { type ClusterView } from '../model/situation';
-import { isPhysicalBackup } from './backup';
+import { BACKUP_RETRIES, buildBackupRequest, isPhysicalBackup } from './backup';
 import { parseBackupIdTime } from './names';
 import { type BackupRequest } from '../model/types/backup';
 import { listUsableBackups } from './usable';
@@ -11,8 +11,6 @@ import { listUsableBackups } from './usable';
 /** The reports need a moment to show a new backup. */
 const PAUSE_AFTER_SUCCESS_MS = 30_000;
 const PAUSE_AFTER_FAILURE_MS = 3_600_000;
-/** A switchover or a restart can interrupt the backup. */
-const RETRIES = 2;
 
 /** Returns the backup to take if no backup can restore the cluster's current state, or one is outdated. */
 export function findAutomaticBackup(view: ClusterView): BackupRequest | null {
@@ -27,16 +25,8 @@ export function findAutomaticBackup(view: ClusterView): BackupRequest | null {
   if (!isSettled(view) || isPausing(view)) return null;
   const source = chooseMissingBackup(view, model);
   if (source === null) return null;
-  return {
-    ...source,
-    incremental: false,
-    format: 'tar',
-    bytesPerSecondMax: null,
-    by: 'the operator',
-    isAutomatic: true,
-    retries: RETRIES,
-    at: situation.now,
-  };
+  const origin = { by: 'the operator', at: situation.now, isAutomatic: true };
+  return buildBackupRequest({ ...source, ...origin, retries: BACKUP_RETRIES });
 }
 
 type BackupSource = Pick<BackupRequest, 'method' | 'server'>;

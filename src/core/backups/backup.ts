@@ -4,6 +4,8 @@ import {
   type BackupSummary,
   type CataloguedBackup,
 } from '../model/types/backup';
+import { type BackupRequest } from '../model/types/backup';
+import { type TaskRequest } from '../model/types/task';
 
 /** Whether the method produces a physical backup, on which WAL can be replayed. */
 export const isPhysicalBackup = (method: BackupMethod): boolean => method !== 'dump';
@@ -61,3 +63,23 @@ export const mayOmitBackups = (reported: readonly unknown[]): boolean =>
 /** Whether a server may have a dump that is too old for its report. */
 export const mayOmitDump = (reported: readonly Pick<BackupSummary, 'id'>[], id: string): boolean =>
   mayOmitBackups(reported) && reported.every((each) => id < each.id);
+
+/** A switchover or a restart can interrupt a backup that the operator needs. */
+export const BACKUP_RETRIES = 2;
+
+/** By default, requests a full base backup on any server. */
+export const buildBackupRequest = (
+  options: TaskRequest & Partial<BackupRequest>,
+): BackupRequest => ({
+  method: 'base',
+  incremental: false,
+  format: 'tar',
+  bytesPerSecondMax: null,
+  server: null,
+  schedule: null,
+  retries: null,
+  interrupted: [],
+  isAutomatic: false,
+  delayMs: 0,
+  ...options,
+});

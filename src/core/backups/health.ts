@@ -64,7 +64,7 @@ export function updateScheduleFailures(
 ): readonly ScheduleFailure[] {
   const { problem, isCancelled } = result;
   if (isCancelled === true) return failures;
-  if (schedule !== undefined) {
+  if (schedule !== null) {
     const others = failures.filter((each) => each.schedule !== schedule);
     return problem === null
       ? others

@@ -1,9 +1,16 @@
-/** Decides whether a lost server or a role change has interrupted a backup, a drill or a preview. */
+/** Decides whether a lost server or a role change has interrupted a task, and whether it is repeated. */
 import { type ClusterView, type ServerView } from '../model/situation';
 import { formatDuration } from '../base/quantities';
 import { isPhysicalBackup } from './backup';
-import { type BackupTask } from '../model/types/backup';
-import { type ScratchRestoreTask } from '../model/types/restore';
+import { type BackupAttempt, type DumpLoadAttempt } from '../model/types/backup';
+import { type ScratchRestoreAttempt } from '../model/types/restore';
+import {
+  findReportedFailure,
+  findTaskProgress,
+  findTaskServer,
+  type ProgressIn,
+  type TaskSlot,
+} from './tasks';
 
 export interface Interruption {
   readonly because: string;
@@ -13,8 +20,11 @@ export interface Interruption {
 
 /** Long enough that a brief outage of the network does not discard hours of work. */
 const PATIENCE_MS = 2 * 60_000;
-/** The backup itself may be what brings its server down. */
-const MAX_REPETITIONS = 3;
+/**
+ * The backup itself may be what brings its server down. Scratch restores have no limit, because
+ * they yield to all other work.
+ */
+const MAX_BACKUP_REPETITIONS = 3;
 
 const isRunning = ({ asPrimary, asStandby }: ServerView): boolean =>
   (asPrimary ?? asStandby) !== null;
@@ -33,80 +43,75 @@ function describeSilence(
     : null;
 }
 
-const hasRoleChangedSince = ({ state }: ClusterView, term = state.term): boolean =>
-  state.change !== null || term !== state.term;
+const hasRoleChangedSince = ({ state }: ClusterView, term: number | null): boolean =>
+  state.change !== null || (term ?? state.term) !== state.term;
 
 /** A listed backup is being verified, which does not need PostgreSQL. */
 const isCopying = ({ lastReport }: ServerView, id: string): boolean =>
   lastReport?.backups.some((each) => each.id === id) !== true;
 
-export function findBackupInterruption(view: ClusterView): Interruption | null {
-  const { backup } = view.state;
-  const server = view.servers.find(({ name }) => name === backup?.begun?.server);
-  if (backup?.begun == null || server === undefined) return null;
-  const { request, begun } = backup;
-  const { interrupted = [], schedule, retries } = request;
-  const mayRepeat = interrupted.length < MAX_REPETITIONS;
+export function findTaskInterruption(view: ClusterView, slot: TaskSlot): Interruption | null {
+  const task = view.state[slot];
+  if (task?.begun == null) return null;
+  const { request, begun } = task;
+  if ('bootId' in begun) return findLoadInterruption(view, begun);
+  const server = findTaskServer(view, slot);
+  if (server === undefined) {
+    return { because: `${begun.server} is no longer in the spec`, isRepeated: false };
+  }
   const silence = describeSilence(server, view);
-  const because = silence ?? describeLostConnection(begun, server, view);
+  const because = silence ?? describeLostAttempt(view, begun, server, findTaskProgress(view, slot));
   if (because === null) return null;
+  if (!('method' in request)) return { because, isRepeated: true };
   // Without a role change, the user decides whether a different server should bear the load.
   const isWanted =
     silence === null ||
-    (schedule ?? retries) !== undefined ||
+    (request.schedule ?? request.retries) !== null ||
     hasRoleChangedSince(view, begun.term);
-  return { because, isRepeated: mayRepeat && isWanted };
+  return { because, isRepeated: isWanted && request.interrupted.length < MAX_BACKUP_REPETITIONS };
 }
 
-function describeLostConnection(
-  begun: NonNullable<BackupTask['begun']>,
-  server: ServerView,
+/**
+ * A load is never repeated (see `load.ts`). Nor is it given up while the primary is silent, because
+ * it may still replace the database.
+ */
+function findLoadInterruption(
+  { state, primary }: ClusterView,
+  { server, bootId }: DumpLoadAttempt,
+): Interruption | null {
+  const isPrimary = primary?.name === server;
+  if (isPrimary && (primary.report?.bootId ?? bootId) === bootId) return null;
+  const cause = isPrimary ? 'the instance manager restarted' : `${server} is no longer the primary`;
+  const hint = `check database ${state.load?.request.database ?? ''}, and load the dump again if necessary`;
+  return { because: `${cause}; ${hint}`, isRepeated: false };
+}
+
+function describeLostAttempt(
   view: ClusterView,
+  begun: BackupAttempt | ScratchRestoreAttempt,
+  server: ServerView,
+  progress: ProgressIn<TaskSlot>,
 ): string | null {
-  const { name, report } = server;
-  const work = report?.backup?.id === begun.order.id ? report.backup : null;
-  if (work === null) return isDown(server) ? `PostgreSQL is not running on ${name}` : null;
-  if (work.state === 'failed') {
-    if (hasRoleChangedSince(view, begun.term)) return `the primary changed (${work.words})`;
-    return isDown(server) ? work.words : null;
+  if (progress === null)
+    {return isDown(server) ? `PostgreSQL is not running on ${server.name}` : null;}
+  const { state, words } = progress;
+  if (state === 'given up') return words;
+  if (findReportedFailure(progress) !== null) {
+    if (hasRoleChangedSince(view, begun.term)) return `the primary changed (${words})`;
+    // A scratch restore runs its own PostgreSQL, so a stopped server does not explain its failure.
+    return 'isOnStandby' in begun && isDown(server) ? words : null;
   }
-  return work.state === 'running' && isDoomedByPromotion(begun, server)
-    ? `${name} was promoted`
+  return state === 'running' && 'isOnStandby' in begun && isDoomedByPromotion(begun, server)
+    ? `${server.name} was promoted`
     : null;
 }
 
 /** PostgreSQL rejects such a backup only after it has copied everything (`do_pg_backup_stop`). */
-const isDoomedByPromotion = (
-  { order, isOnStandby }: NonNullable<BackupTask['begun']>,
-  server: ServerView,
-): boolean =>
+const isDoomedByPromotion = ({ order, isOnStandby }: BackupAttempt, server: ServerView): boolean =>
   isOnStandby === true &&
   server.asPrimary !== null &&
   isPhysicalBackup(order.method) &&
   isCopying(server, order.id);
-
-/** Returns why the drill or preview must start again, or null if it need not. */
-export function findScratchRestoreInterruption(view: ClusterView): string | null {
-  const begun = view.state.scratchRestore?.begun;
-  const server = view.servers.find(({ name }) => name === begun?.server);
-  if (begun == null || server === undefined) return null;
-  return describeSilence(server, view) ?? describeAbortedRestore(begun, server, view);
-}
-
-function describeAbortedRestore(
-  begun: NonNullable<ScratchRestoreTask['begun']>,
-  server: ServerView,
-  view: ClusterView,
-): string | null {
-  const work = server.report?.scratchRestore;
-  if (work?.id !== begun.order.id) {
-    return isDown(server) ? `PostgreSQL is not running on ${server.name}` : null;
-  }
-  if (work.state === 'given up') return work.words;
-  return work.outcome?.problem != null && hasRoleChangedSince(view, begun.term)
-    ? `the primary changed (${work.words})`
-    : null;
-}
 
 /** Returns why a request stops waiting for the unavailable server that it names, or null if it waits. */
 export function describeFutileWait(
@@ -127,12 +132,9 @@ export function describeFutileWait(
 }
 
 /** Names the backup that a promotion of `target` will end. */
-export function buildBackupWarnings(
-  { state, servers }: ClusterView,
-  target: string,
-): readonly string[] {
-  const begun = state.backup?.begun;
-  const server = servers.find(({ name }) => name === begun?.server);
+export function buildBackupWarnings(view: ClusterView, target: string): readonly string[] {
+  const { state } = view;
+  const [begun, server] = [state.backup?.begun, findTaskServer(view, 'backup')];
   if (begun == null || server === undefined) return [];
   const { id, method } = begun.order;
   const isEnded =

@@ -24,7 +24,7 @@ export const buildDumpLoadInstruction = ({
   database,
   replace,
   ...(requiresAllRows && { requiresAllRows }),
-  ...(cancelledBy === undefined ? {} : { isCancelled: true }),
+  ...(cancelledBy === null ? {} : { isCancelled: true }),
 });
 
 /** Formats a load as `database app from backup 20261121T050000Z`. */

@@ -4,10 +4,17 @@
  * results in the record do not name their requests, so the evidence comes from the events, which
  * the operators of all releases record.
  */
-import { type BackupResult } from '../model/types/backup';
-import { type ScratchRestoreResult } from '../model/types/restore';
 import { type ClusterEvent, type ClusterState } from '../model/state';
 import { hasCancelledPendingWork } from './transitions/rollback';
+import { findCancellation } from './transitions/cancellation';
+import {
+  findTask,
+  getAttemptId,
+  getTaskKind,
+  TASK_KINDS,
+  type AnyTask,
+  type TaskKind,
+} from '../backups/tasks';
 
 export interface RequestStates {
   /** The latest known state that contained the request. */
@@ -38,32 +45,32 @@ function listLaterEvents(
     .filter((event) => isRelevant(event) && event.term >= pending.term && event.term <= lastTerm);
 }
 
-/** Returns the result of the backup that was pending, or null if the state does not contain it. */
-export function findBackupResult(states: RequestStates): BackupResult | null {
-  const result = states.current.lastBackup;
-  const { backup } = states.pending;
-  if (result === null || backup === null) return null;
-  const { request, begun } = backup;
-  if (result.requestedAt === request.at) return result;
-  if (begun !== null) return result.id === begun.order.id ? result : null;
-  const [first, ...others] = listLaterEvents(states, ['backup', 'backup-end']);
-  const isOwn =
-    first?.rule === 'backup'
-      ? result.isCancelled === true && others.length === 0
-      : first?.at === result.at;
-  return isOwn ? result : null;
+export type ResultOf<Kind extends TaskKind> = NonNullable<
+  ClusterState[(typeof TASK_KINDS)[Kind]['result']]
+>;
+
+/** Returns the result of the task that was pending, or null if the state does not contain it. */
+export function findTaskResult<Kind extends TaskKind>(
+  states: RequestStates,
+  kind: Kind,
+): ResultOf<Kind> | null {
+  const field: (typeof TASK_KINDS)[Kind]['result'] = TASK_KINDS[kind].result;
+  const task = findTask(states.pending, kind);
+  const result: ResultOf<Kind> | null = states.current[field] ?? null;
+  return task !== null && result !== null && isResultOf(task, result, states) ? result : null;
 }
 
-/** Like `findBackupResult`, but for a restore drill or preview. */
-export function findScratchRestoreResult(states: RequestStates): ScratchRestoreResult | null {
-  const { pending, current } = states;
-  const isDrill = pending.scratchRestore?.request.kind === 'drill';
-  const result = isDrill ? current.lastDrill : current.lastPreview;
-  if (result === null) return null;
+function isResultOf(task: AnyTask, result: ResultOf<TaskKind>, states: RequestStates): boolean {
+  // The ID of a load is known from the start.
+  if (!('at' in result)) return result.id === getAttemptId(task);
+  if (task.begun !== null && result.id === getAttemptId(task)) return true;
+  if ('requestedAt' in result && result.requestedAt === task.request.at) return true;
   // A different ID proves nothing, because an interrupted attempt is repeated under a new ID.
-  if (result.id === pending.scratchRestore?.begun?.order.id) return result;
-  const [first] = listLaterEvents(states, [isDrill ? 'drill' : 'restore', 'rehearsal-end']);
-  return first?.rule === 'rehearsal-end' && first.at === result.at ? result : null;
+  const { operation, command, rulePrefix } = TASK_KINDS[getTaskKind(task.request)];
+  if (findCancellation(states.current, operation, task.request.at) !== null) return false;
+  const [first, ...others] = listLaterEvents(states, [command, `${rulePrefix}-end`]);
+  if (first?.rule !== command) return first?.at === result.at;
+  return 'isCancelled' in result && others.length === 0;
 }
 
 /** Whether the rolling restart that was pending has reached all of its remaining servers. */

@@ -249,8 +249,9 @@ export class BackupManager {
   get growing(): { readonly id: string; readonly data: string } | null {
     const systemIdentifier = this.#systemIdentifier;
     const order = this.#runner.running;
-    if (order?.method !== 'base' || order.format !== 'tar' || systemIdentifier === null)
-      {return null;}
+    if (order?.method !== 'base' || order.format !== 'tar' || systemIdentifier === null) {
+      return null;
+    }
     const catalogue = BackupCatalogue.view({ volume: this.#options.volume, systemIdentifier });
     return { id: order.id, data: catalogue.unfinishedDataOf(order.id) };
   }

@@ -148,7 +148,7 @@ export class ScratchRestoreRunner {
     const { order, settings, signal, onProgress, damaged } = active;
     const work = { signal, onProgress };
     const primary = await this.#primaryPosition(active);
-    if (order.isRemote === true) {
+    if (order.isRemote) {
       const download = { ...work, spec: settings.archive.remote, damaged, primary };
       const beganMs = performance.now();
       return await withOffSiteSource(
@@ -253,7 +253,7 @@ export class ScratchRestoreRunner {
    * cause errors at any stage.
    */
   #scheduleVerification({ order, signal }: ActiveRestore, { chain }: BackupPin): void {
-    if (order.isRemote === true || signal.aborted) return;
+    if (order.isRemote || signal.aborted) return;
     for (const { backup } of chain) this.#options.backups.suspect(backup.id);
   }
 
@@ -271,7 +271,7 @@ export class ScratchRestoreRunner {
       {
         queries: query === null ? [] : [{ name, database, role, query, expect: TRUE }],
         rehearse: async (server) => {
-          if (wanted === undefined) return undefined;
+          if (wanted === null) return undefined;
           onProgress(`rehearsing the upgrade to PostgreSQL ${wanted.to}`);
           return await rehearseUpgrade(server, { ...wanted, ...rehearsal });
         },
@@ -294,6 +294,6 @@ export class ScratchRestoreRunner {
       const words = caveat === null ? message : `${message}; ${caveat}`;
       setStatus({ state: 'ready', words, outcome });
     };
-    return await runPreview({ ...copy, access }, { onReady, isForDump: order.isForDump === true });
+    return await runPreview({ ...copy, access }, { onReady, isForDump: order.isForDump });
   }
 }

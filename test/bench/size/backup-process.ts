@@ -145,8 +145,9 @@ async function unpack({ leader, instance }: Manager, id: string): Promise<number
       ({ restoreFeasibility: feasibility }) => feasibility?.id === id,
       PATIENCE_MS,
     );
-    if (report.restoreFeasibility?.isPossible !== true)
-      {throw new Error(report.restoreFeasibility?.words);}
+    if (report.restoreFeasibility?.isPossible !== true) {
+      throw new Error(report.restoreFeasibility?.words);
+    }
   });
   leader.assign('pg1', primaryWith());
   while (existsSync(join(instance.volume, 'pgdata.unpacked'))) await pause(100);
@@ -183,6 +184,8 @@ async function measurePeaks(source: Manager, id: string): Promise<void> {
     const scratchRestore = {
       id,
       kind: 'drill',
+      upgrade: null,
+      isForDump: false,
       target: DRILL_RECOVERY_TARGET,
       backup: null,
       query: null,
@@ -194,8 +197,9 @@ async function measurePeaks(source: Manager, id: string): Promise<void> {
       (each) => each.scratchRestore?.state === 'ended',
       PATIENCE_MS,
     );
-    if (report.scratchRestore?.outcome?.problem !== null)
-      {throw new Error(report.scratchRestore?.words);}
+    if (report.scratchRestore?.outcome?.problem !== null) {
+      throw new Error(report.scratchRestore?.words);
+    }
   });
 }
 

@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { format, resolveConfig } from 'prettier';
 import { specRecordName, stateRecordName } from '../../../src/core/base/names';
 import {
+  buildScratchRestoreRequest,
   ZERO_RESTORE_DURATIONS,
   DRILL_RECOVERY_TARGET,
 } from '../../../src/core/backups/restore/scratch-restore';
@@ -11,6 +12,7 @@ import { IDENTITY_DEFAULTS, type ClusterState } from '../../../src/core/model/st
 import { running } from '../../support/cli-ports';
 import { specsRead } from '../spec';
 import { encodeSnapshot, recordsFile, storeOn, type Configs } from './records';
+import { buildBackupRequest } from '../../../src/core/backups/backup';
 
 const at = '2026-01-01T00:05:00.000Z';
 const FAILED_BACKUP = {
@@ -23,6 +25,8 @@ const DUMP_PREVIEW = {
   kind: 'preview',
   target: DRILL_RECOVERY_TARGET,
   backup: null,
+  isRemote: false,
+  upgrade: null,
   isForDump: true,
 } as const;
 
@@ -42,15 +46,7 @@ const STATES: Readonly<Record<string, Partial<ClusterState>>> = {
       isCancelled: true,
     },
     scratchRestore: {
-      request: {
-        kind: 'drill',
-        target: DRILL_RECOVERY_TARGET,
-        backup: null,
-        server: null,
-        isRemote: true,
-        by: 'ada',
-        at,
-      },
+      request: buildScratchRestoreRequest({ isRemote: true, by: 'ada', at }),
       begun: null,
     },
     lastDrill: {
@@ -182,10 +178,7 @@ const STATES: Readonly<Record<string, Partial<ClusterState>>> = {
   },
   findings: {
     backup: {
-      request: {
-        ...{ method: 'base', incremental: false, format: 'tar', bytesPerSecondMax: null },
-        ...{ server: null, by: 'ada', schedule: 'nightly', retries: 2, at },
-      },
+      request: buildBackupRequest({ by: 'ada', schedule: 'nightly', retries: 2, at }),
       begun: null,
     },
     lastBackup: FAILED_BACKUP,
@@ -271,24 +264,21 @@ const STATES: Readonly<Record<string, Partial<ClusterState>>> = {
   },
   requests: {
     load: {
-      request: { backup: '20260101T000100Z', database: 'shop', replace: true, by: 'ada', at },
+      request: {
+        backup: '20260101T000100Z',
+        database: 'shop',
+        replace: true,
+        requiresAllRows: false,
+        by: 'ada',
+        at,
+      },
       begun: { server: 'pg1', bootId: 'b1' },
       cancelledBy: 'ada',
     },
     fileLoads: [{ id: 'f1', by: 'ada', hasBegun: true, checkedAt: at }],
     cancelled: [{ kind: 'switchover', id: '1.1', because: 'a failover began' }],
     backup: {
-      request: {
-        method: 'base',
-        incremental: false,
-        format: 'tar',
-        bytesPerSecondMax: null,
-        server: null,
-        by: 'pgswarm',
-        isAutomatic: true,
-        delayMs: 60_000,
-        at,
-      },
+      request: buildBackupRequest({ by: 'pgswarm', isAutomatic: true, delayMs: 60_000, at }),
       begun: null,
     },
     import: { secret: 'old-shop', phase: 'opened', since: at, notes: [], isBackupDue: true },
@@ -341,10 +331,7 @@ const STATES: Readonly<Record<string, Partial<ClusterState>>> = {
   },
   repeated: {
     backup: {
-      request: {
-        ...{ method: 'base', incremental: false, format: 'tar', bytesPerSecondMax: null },
-        ...{ server: null, by: 'ada', interrupted: ['20260101T000400Z'], at },
-      },
+      request: buildBackupRequest({ by: 'ada', interrupted: ['20260101T000400Z'], at }),
       begun: {
         ...{ server: 'pg2', term: 1, isOnStandby: true },
         order: {

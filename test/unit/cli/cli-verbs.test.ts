@@ -5,13 +5,16 @@
 import { expect } from 'chai';
 import { buildDumpLoadInstruction } from '../../../src/core/backups/load';
 import { runCli } from '../../../src/cli/main';
-import { type BackupRequest, type BackupSummary } from '../../../src/core/model/types/backup';
+import { type BackupSummary } from '../../../src/core/model/types/backup';
 import { OperatingError } from '../../../src/core/base/errors';
 import { specRecordName, stateRecordName } from '../../../src/core/base/names';
 import { type StoredRecord } from '../../../src/core/model/ports';
 import { type Report } from '../../../src/core/model/protocol';
 import { type RecoveryProblem } from '../../../src/core/model/types/restore';
-import { DRILL_RECOVERY_TARGET } from '../../../src/core/backups/restore/scratch-restore';
+import {
+  buildScratchRestoreRequest,
+  DRILL_RECOVERY_TARGET,
+} from '../../../src/core/backups/restore/scratch-restore';
 import { type ClusterSnapshot } from '../../../src/core/model/situation';
 import { type ClusterState, type RoleChange } from '../../../src/core/model/state';
 import { acts, portsOf, recordingOutput, world, type World } from '../../support/cli-ports';
@@ -25,6 +28,7 @@ import {
   withSpec,
   withState,
 } from '../../support/world';
+import { buildBackupRequest } from '../../../src/core/backups/backup';
 
 const pair = running();
 
@@ -42,15 +46,7 @@ const switching: RoleChange = {
   shutdownLsn: null,
 };
 const electing: RoleChange = { ...switching, kind: 'failover', to: null, phase: 'electing' };
-const REQUEST: BackupRequest = {
-  method: 'base',
-  incremental: false,
-  format: 'tar',
-  bytesPerSecondMax: null,
-  server: null,
-  by: 'bob',
-  at: '2026-01-01T00:00:00.000Z',
-};
+const REQUEST = buildBackupRequest({ by: 'bob', at: '2026-01-01T00:00:00.000Z' });
 const DUMP: BackupSummary = {
   id: '',
   method: 'dump',
@@ -478,19 +474,14 @@ describe('commands', () => {
 
   describe('restore --preview', () => {
     const words = 'restored to 2026-11-21T17:14:59Z';
-    const ready = becomes(({ scratchRestore: rehearsal }) => ({
-      scratchRestore: rehearsal && {
-        ...rehearsal,
+    const ready = becomes(({ scratchRestore }) => ({
+      scratchRestore: scratchRestore && {
+        ...scratchRestore,
         begun: {
           server: 'pg2',
           at: REQUEST.at,
-          order: {
-            id: 'r1',
-            kind: 'preview',
-            target: DRILL_RECOVERY_TARGET,
-            backup: null,
-            query: null,
-          },
+          term: 1,
+          order: { ...scratchRestore.request, id: 'r1', query: null },
         },
       },
     }));
@@ -534,15 +525,13 @@ describe('commands', () => {
     }
 
     it('can be ended', async () => {
-      const target = DRILL_RECOVERY_TARGET;
-      const request = { kind: 'preview', target, backup: null, server: null } as const;
-      const rehearsal = { request: { ...request, by: 'bob', at: REQUEST.at }, begun: null };
-      const ran = await type(
-        'restore orders --end-preview',
-        withState(pair, { scratchRestore: rehearsal }),
-      );
+      const request = buildScratchRestoreRequest({ kind: 'preview', by: 'bob', at: REQUEST.at });
+      const scratchRestore = { request, begun: null };
+      const ran = await type('restore orders --end-preview', withState(pair, { scratchRestore }));
       expect([ran.code, ran.state.scratchRestore]).to.deep.equal([0, null]);
-      expect((await type('restore orders --end-preview')).text).to.include('There is no preview');
+      expect((await type('restore orders --end-preview')).text).to.include(
+        'No preview is in progress.',
+      );
     });
   });
 
@@ -575,14 +564,9 @@ describe('commands', () => {
     });
 
     it('can be cancelled', async () => {
-      const request = {
-        kind: 'drill',
-        target: DRILL_RECOVERY_TARGET,
-        backup: null,
-        server: null,
-      } as const;
-      const rehearsal = { request: { ...request, by: 'bob', at: REQUEST.at }, begun: null };
-      const underWay = withState(pair, { scratchRestore: rehearsal });
+      const request = buildScratchRestoreRequest({ by: 'bob', at: REQUEST.at });
+      const scratchRestore = { request, begun: null };
+      const underWay = withState(pair, { scratchRestore });
       const second = await type('drill orders', underWay);
       expect(second.code).to.equal(1);
       expect(second.text).to.match(
@@ -643,7 +627,7 @@ describe('commands', () => {
       const observation = { ...pair.observation, leadingSinceMs: pair.nowMs - 60_000 };
       const silent = withReport({ ...pair, observation }, 'pg2', null);
       const ran = await type('backup orders --server pg2 --wait 1', silent);
-      expect(ran.text).to.include('the backup to complete: a backup is waiting for pg2');
+      expect(ran.text).to.include('the backup to complete: a base backup is waiting for pg2');
     });
 
     it("fails with the server's error message", async () => {

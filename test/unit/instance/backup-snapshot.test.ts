@@ -11,11 +11,7 @@ import {
   writeManifest,
 } from '../../../src/instance/backup/manifest-file';
 import { selectBaseBackups } from '../../../src/core/backups/archive/backups';
-import {
-  type BackupMethod,
-  type BackupRequest,
-  type BackupWalRange,
-} from '../../../src/core/model/types/backup';
+import { type BackupMethod, type BackupWalRange } from '../../../src/core/model/types/backup';
 import {
   isExcludedFromSnapshot,
   parseBackupLabel,
@@ -30,6 +26,7 @@ import {
   type CopyDataDirectoryOptions,
 } from '../../../src/instance/backup/copy-files';
 import { switchover, withState } from '../../support/world';
+import { buildBackupRequest } from '../../../src/core/backups/backup';
 
 const SHA256 = 'ab'.repeat(32);
 
@@ -67,15 +64,13 @@ describe('a snapshot', () => {
 
 it('a snapshot uses the plain format even if tar is requested', () => {
   const { pair } = switchover();
-  const request: BackupRequest = {
+  const request = buildBackupRequest({
     method: 'snapshot',
-    incremental: false,
     format: 'tar',
     bytesPerSecondMax: 1024,
-    server: null,
     by: 'ann',
     at: '2026-01-01T00:00:00.000Z',
-  };
+  });
   const [step] = decide(withState(pair, { backup: { request, begun: null } })).steps;
   const begun = step?.kind === 'record' ? step.next.backup?.begun : null;
   expect(begun?.server).to.equal('pg2');

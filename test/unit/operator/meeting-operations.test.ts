@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { decide } from '../../../src/core/reconcile/decide';
 import { type WalDivergence } from '../../../src/core/model/protocol';
 import { inheritTermHistory } from '../../../src/core/availability/outdated-state/adoption';
-import { chooseBackupServer } from '../../../src/core/reconcile/rules/backup';
+import { chooseTaskServer } from '../../../src/core/reconcile/task-servers';
 import { type ClusterSnapshot, type ClusterView } from '../../../src/core/model/situation';
 import { buildClusterView } from '../../../src/core/reconcile/build-view';
 import { running, withReport, withState } from '../../support/world';
@@ -20,14 +20,21 @@ describe('operations that meet', () => {
   it('do not place a backup on a standby that is about to be recloned', () => {
     const recloning = withState(pair, { reclones: { pg2: { id: 'r', by: 'ann' } } });
     const chosen = [pair, recloning].map(
-      (each) => chooseBackupServer(viewOf(each), { server: null })?.name,
+      (each) => chooseTaskServer(viewOf(each), { server: null })?.name,
     );
     expect(chosen).to.deep.equal(['pg2', 'pg1']);
   });
 
   it('record the result of a load that ends during a pause', () => {
-    const request = { backup: 'b', database: 'app', replace: true, by: 'ann', at: pair.now };
-    const load = { request, begun: { server: 'pg1', bootId: 'model' } };
+    const request = {
+      backup: 'b',
+      database: 'app',
+      replace: true,
+      requiresAllRows: false,
+      by: 'ann',
+      at: pair.now,
+    };
+    const load = { request, begun: { server: 'pg1', bootId: 'model' }, cancelledBy: null };
     const paused = withState(pair, { load, paused: { by: 'ann', since: pair.now } });
     const done = withReport(paused, 'pg1', { load: { id: request.at, state: 'done', words: '' } });
     expect(decide(done).rule).to.equal('load-end');

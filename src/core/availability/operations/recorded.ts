@@ -1,9 +1,9 @@
 /** Derives the operations from the state record alone, so that a command can check them atomically. */
-import { describeDumpLoad } from '../../backups/load';
 import { isClosedForImport } from '../../model/import-task';
 import { type MajorUpgradePhase } from '../../model/types/major-upgrade';
 import { type ClusterState } from '../../model/state';
 import { type Operation } from '../../model/types/operations';
+import { describeTaskRequest, findTask, TASK_KINDS, type TaskKind } from '../../backups/tasks';
 
 type Finder = (state: ClusterState) => readonly Operation[];
 
@@ -134,62 +134,41 @@ const findReclones: Finder = ({ cluster, reclones, storageMove }) => [
   })),
 ];
 
-const findBackup: Finder = ({ cluster, backup }) =>
-  backup === null
-    ? []
-    : [
-        {
-          kind: 'backup',
-          stage: stageOf(backup.begun !== null),
-          request: 'backup',
-          id: backup.request.at,
-          ...(backup.request.isAutomatic === true ? { phase: 'automatic' } : {}),
-          description: `a backup requested by ${backup.request.by}`,
-          cancel: cancelWith(`backup ${cluster} --cancel`),
-        },
-      ];
+const findTaskOperation =
+  (kind: TaskKind): Finder =>
+  (state) => {
+    const task = findTask(state, kind);
+    if (task === null) return [];
+    const { request, begun } = task;
+    const { operation, command } = TASK_KINDS[kind];
+    const option = kind === 'preview' ? '--end-preview' : '--cancel';
+    return [
+      {
+        kind: operation,
+        stage: stageOf(begun !== null),
+        request: operation,
+        id: request.at,
+        ...('isAutomatic' in request && request.isAutomatic && { phase: 'automatic' }),
+        ...(kind === 'load' && { servers: listPrimary(state) }),
+        description: `${describeTaskRequest(request)} requested by ${request.by}`,
+        cancel: cancelWith(`${command} ${state.cluster} ${option}`),
+      },
+    ];
+  };
 
-const findDrill: Finder = ({ cluster, scratchRestore }) => {
-  if (scratchRestore === null) return [];
-  const { kind, by, at } = scratchRestore.request;
-  return [
-    {
-      kind: 'drill',
-      stage: stageOf(scratchRestore.begun !== null),
-      request: 'drill',
-      id: at,
-      description: `${kind === 'drill' ? 'a restore drill' : 'a preview'} requested by ${by}`,
-      cancel: cancelWith(
-        kind === 'drill' ? `drill ${cluster} --cancel` : `restore ${cluster} --end-preview`,
-      ),
-    },
-  ];
-};
+const listPrimary = ({ primary }: ClusterState): readonly string[] =>
+  primary === null ? [] : [primary];
 
-const findLoads: Finder = ({ cluster, primary, load, fileLoads }) => {
-  const servers = primary === null ? [] : [primary];
-  const cancel = cancelWith(`load ${cluster} --cancel`);
-  return [
-    ...(load === null ? [] : [load]).map(({ request, begun }): Operation => ({
-      kind: 'load',
-      stage: stageOf(begun !== null),
-      request: 'load',
-      id: request.at,
-      description: `a load of ${describeDumpLoad(request)}`,
-      servers,
-      cancel,
-    })),
-    ...fileLoads.map(({ id, by, hasBegun }): Operation => ({
-      kind: 'fileLoad',
-      stage: stageOf(hasBegun),
-      request: 'fileLoad',
-      id,
-      description: `a load of a file by ${by}`,
-      servers,
-      cancel,
-    })),
-  ];
-};
+const findFileLoads: Finder = (state) =>
+  state.fileLoads.map(({ id, by, hasBegun }) => ({
+    kind: 'fileLoad',
+    stage: stageOf(hasBegun),
+    request: 'fileLoad',
+    id,
+    description: `a load of a file by ${by}`,
+    servers: listPrimary(state),
+    cancel: cancelWith(`load ${state.cluster} --cancel`),
+  }));
 
 const findImport: Finder = (state) => {
   const { cluster, import: task } = state;
@@ -254,9 +233,9 @@ const FINDERS: readonly Finder[] = [
   findRestore,
   findRoleChange,
   findImport,
-  findLoads,
-  findBackup,
-  findDrill,
+  findTaskOperation('load'),
+  findFileLoads,
+  ...(['backup', 'drill', 'preview'] as const).map(findTaskOperation),
   findReclones,
   findRestart,
   findPromotionRequest,

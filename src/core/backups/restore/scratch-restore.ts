@@ -3,17 +3,18 @@
  * the cluster. There are two kinds. A restore drill verifies that the data is recoverable and
  * discards the copy immediately. A preview replays WAL up to a recovery target and keeps the copy
  * for inspection.
- *
- * A cluster runs one scratch restore at a time, and the task survives a change of operator leader.
+ * A cluster runs one scratch restore at a time.
  */
 import { formatDuration } from '../../base/quantities';
 import {
   type RestoreDurations,
   type ScratchRestoreInstruction,
   type ScratchRestoreOutcome,
+  type ScratchRestoreRequest,
   type RestoreTarget,
 } from '../../model/types/restore';
 import { describeRecoveryTarget } from './target';
+import { type TaskRequest } from '../../model/types/task';
 
 export const ZERO_RESTORE_DURATIONS: RestoreDurations = { unpackMs: 0, recoverMs: 0, checkMs: 0 };
 
@@ -34,6 +35,20 @@ export const DRILL_RECOVERY_TARGET: RestoreTarget = {
   action: 'promote',
 };
 
+/** By default, requests a drill from the local archive of any server. */
+export const buildScratchRestoreRequest = (
+  options: TaskRequest & Partial<ScratchRestoreRequest>,
+): ScratchRestoreRequest => ({
+  kind: 'drill',
+  target: DRILL_RECOVERY_TARGET,
+  backup: null,
+  server: null,
+  isRemote: false,
+  upgrade: null,
+  isForDump: false,
+  ...options,
+});
+
 /** How long a preview remains available after it becomes ready. */
 export const PREVIEW_LIFETIME_MS = 2 * 3_600_000;
 
@@ -44,7 +59,7 @@ export function describeScratchRestore({
   isRemote,
 }: Pick<ScratchRestoreInstruction, 'kind' | 'target' | 'isRemote'>): string {
   if (kind === 'preview') return `a preview of ${describeRecoveryTarget(target)}`;
-  return isRemote === true ? 'an off-site restore drill' : 'a restore drill';
+  return isRemote ? 'an off-site restore drill' : 'a restore drill';
 }
 
 /**

@@ -89,7 +89,7 @@ function describeMissingRehearsal(
   blocker: string | undefined,
 ): PendingUpgrade {
   const rehearsal = `the rehearsal of the upgrade to PostgreSQL ${to}`;
-  if (view.state.scratchRestore?.request.upgrade !== undefined) {
+  if (view.state.scratchRestore?.request.upgrade != null) {
     return { reason: 'MajorUpgradeWaiting', message: `${rehearsal} is in progress` };
   }
   if (blocker === undefined && hasRequestedBackup === true && !hasPhysicalBackup(view)) {

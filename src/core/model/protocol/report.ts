@@ -1,6 +1,6 @@
 /** What an instance manager reports to the operator leader. */
 import type { DownloadDamage } from '../types/off-site';
-import type { BackupSummary, BackupTaskProgress, DumpLoadProgress } from '../types/backup';
+import type { BackupSummary, DumpLoadProgress } from '../types/backup';
 import type { EndpointStatus } from '../types/endpoint';
 import type { ImportReport } from '../types/import';
 import type { MajorUpgradeReport } from './major-upgrade';
@@ -28,6 +28,7 @@ import type {
 } from './postgres-report';
 import type { DiskHealth, VolumeSpace } from '../types/storage';
 import type { ServerProblem } from './problem';
+import { type TaskProgress } from '../types/task';
 
 export interface Report {
   readonly cluster: string;
@@ -193,7 +194,7 @@ export interface Report {
   /** The WAL archiving status. Null until there is something to archive. */
   readonly archive: ArchiveReport | null;
   /** The progress of the current or most recent backup. */
-  readonly backup: BackupTaskProgress | null;
+  readonly backup: TaskProgress | null;
   /** The progress of the most recent dump load, if any. Older versions omit this field. */
   readonly load?: DumpLoadProgress | null;
   /** The progress of an import. Reported by the server that copies it, and then by the primary. */

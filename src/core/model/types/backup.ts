@@ -2,12 +2,19 @@
  * Backups and loads of dumps, as they appear in messages and records.
  *
  * A backup is a directory `backups/<id>` on an archive volume, described by its `backup.json`. That
- * file is written last, so a directory without it is not a backup. A cluster runs one backup at a
- * time, and the task survives a change of operator leader.
+ * file is written last, so a directory without it is not a backup.
  */
 import { type TruncatedNameList } from '../../postgres/types';
 import { type Lsn } from '../../postgres/lsn';
 import { type Compression } from '../spec/spec';
+import {
+  type OrderedAttempt,
+  type Task,
+  type TaskAttempt,
+  type TaskProgress,
+  type TaskRequest,
+  type TaskResult,
+} from './task';
 
 /**
  * `base` copies the whole server with pg_basebackup, `dump` exports its databases with pg_dump, and
@@ -129,7 +136,7 @@ export interface CataloguedBackup extends Backup {
 export const RECONNECTION_MS = 3000;
 
 /** A request for a backup. The server is chosen when the backup starts. */
-export interface BackupRequest extends Pick<BackupInstruction, 'delayMs'> {
+export interface BackupRequest extends TaskRequest {
   readonly method: BackupMethod;
   /** Whether to back up only the changes since the newest backup on the chosen server. */
   readonly incremental: boolean;
@@ -140,46 +147,31 @@ export interface BackupRequest extends Pick<BackupInstruction, 'delayMs'> {
    * standby if possible.
    */
   readonly server: string | null;
-  readonly by: string;
-  /**
-   * The schedule that triggered the backup. Absent for manual backups and in requests created
-   * before version 0.3.0.
-   */
-  readonly schedule?: string;
-  /** How many more times to start the backup if it fails. Absent if it is not retried. */
-  readonly retries?: number;
+  /** The schedule that triggered the backup, or null for any other backup. */
+  readonly schedule: string | null;
+  /** How many more times to start the backup if it fails, or null if it is never retried. */
+  readonly retries: number | null;
   /** The IDs of the attempts that were interrupted. */
-  readonly interrupted?: readonly string[];
-  /** Set if the operator requested the backup because none was restorable. A user's request replaces it. */
-  readonly isAutomatic?: true;
-  /** When the backup was requested, in ISO 8601. */
-  readonly at: string;
+  readonly interrupted: readonly string[];
+  /** Whether the operator requested the backup because none was restorable. A user's request replaces it. */
+  readonly isAutomatic: boolean;
+  /** How long the server waits before it starts. */
+  readonly delayMs: number;
 }
 
-/** A pending or running backup, as stored in the state record. */
-export interface BackupTask {
-  readonly request: BackupRequest;
-  /**
-   * The server that takes the backup and the backup's parameters (`order`), or null until the
-   * backup starts.
-   */
-  readonly begun: {
-    readonly server: string;
-    readonly order: BackupInstruction;
-    /** The term in which it started. Absent before 0.5.0, as is `isOnStandby`. */
-    readonly term?: number;
-    readonly isOnStandby?: boolean;
-  } | null;
+export interface BackupAttempt extends OrderedAttempt<BackupInstruction> {
+  /** Null if a version before 0.5.0 started the backup. */
+  readonly isOnStandby: boolean | null;
 }
+
+export type BackupTask = Task<BackupRequest, BackupAttempt>;
 
 /** The outcome of the last backup. */
-export interface BackupResult extends Pick<BackupRequest, 'isAutomatic'> {
-  readonly id: string;
-  readonly server: string;
+export interface BackupResult extends TaskResult {
   /** When the backup ended, in ISO 8601. */
   readonly at: string;
-  /** The error message, or null if the backup was stored and verified. */
-  readonly problem: string | null;
+  /** See `BackupRequest`. */
+  readonly isAutomatic?: true;
   /** The time of the request, if the backup was repeated under a new ID. */
   readonly requestedAt?: string;
   /** Set if a user cancelled the backup. */
@@ -197,14 +189,6 @@ export interface ScheduleFailure
   readonly problem: string;
 }
 
-/** The progress of a backup, as reported by the instance manager. */
-export interface BackupTaskProgress {
-  readonly id: string;
-  readonly state: 'running' | 'done' | 'failed';
-  /** Progress text for the user, or the error message. */
-  readonly words: string;
-}
-
 /** The backup details that are included in server reports and in the cluster status. */
 export interface BackupSummary extends Pick<
   CataloguedBackup,
@@ -219,7 +203,7 @@ export interface BackupSummary extends Pick<
   readonly retention: string | null;
 }
 
-export interface DumpLoadRequest {
+export interface DumpLoadRequest extends TaskRequest {
   /** The ID of the dump. */
   readonly backup: string;
   readonly database: string;
@@ -229,22 +213,17 @@ export interface DumpLoadRequest {
    */
   readonly replace: boolean;
   /** Whether the primary must refuse a dump that may lack unlogged rows. Ignored before 0.6.0. */
-  readonly requiresAllRows?: true;
-  readonly by: string;
-  /** When the load was requested (ISO 8601). This timestamp also serves as the load's ID. */
-  readonly at: string;
+  readonly requiresAllRows: boolean;
 }
 
-/** A pending or running load, as stored in the state record. */
-export interface DumpLoadTask {
-  readonly request: DumpLoadRequest;
-  /**
-   * The primary that is loading the dump, or null until loading starts. `bootId` changes whenever
-   * the instance manager restarts, and is stored so that a restart can be detected.
-   */
-  readonly begun: { readonly server: string; readonly bootId: string } | null;
+export interface DumpLoadAttempt extends TaskAttempt {
+  /** Changes whenever the instance manager restarts, so that a restart can be detected. */
+  readonly bootId: string;
+}
+
+export interface DumpLoadTask extends Task<DumpLoadRequest, DumpLoadAttempt> {
   /** The user who cancelled the running load. The primary still reports how the load ended. */
-  readonly cancelledBy?: string;
+  readonly cancelledBy: string | null;
 }
 
 /**
@@ -262,28 +241,19 @@ export interface FileLoad {
 }
 
 /** Instructs the primary to load a dump. */
-export type DumpLoadInstruction = Pick<
-  DumpLoadRequest,
-  'backup' | 'database' | 'replace' | 'requiresAllRows'
-> & {
+export type DumpLoadInstruction = Pick<DumpLoadRequest, 'backup' | 'database' | 'replace'> & {
   readonly id: string;
+  readonly requiresAllRows?: true;
   readonly isCancelled?: true;
   /** A dump from before this time (ISO 8601) can contain values of an earlier major version. */
   readonly outdatedBefore?: string;
 };
 
 /** The progress reported by the primary. */
-export interface DumpLoadProgress extends BackupTaskProgress {
+export interface DumpLoadProgress extends TaskProgress {
   /** The columns whose values an earlier major version computed. */
   readonly outdatedColumns?: TruncatedNameList;
 }
 
 /** The outcome of the last attempt to load a dump. */
-export interface DumpLoadResult {
-  /** The ID of the load, which is the timestamp of its request. */
-  readonly id: string;
-  readonly server: string;
-  /** The error message, or null on success. */
-  readonly problem: string | null;
-  readonly outdatedColumns?: TruncatedNameList;
-}
+export type DumpLoadResult = TaskResult & Pick<DumpLoadProgress, 'outdatedColumns'>;

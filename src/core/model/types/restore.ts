@@ -3,6 +3,13 @@ import { type Lsn } from '../../postgres/lsn';
 import { type Reason } from '../../base/reasons';
 import { type UpgradeRehearsal, type UpgradeTarget } from './major-upgrade';
 import { type CorruptionReport } from './off-site';
+import {
+  type OrderedAttempt,
+  type Task,
+  type TaskProgress,
+  type TaskRequest,
+  type TaskResult,
+} from './task';
 
 export type RestorePoint =
   /**
@@ -169,7 +176,7 @@ export interface RecoveredPosition {
 export type ScratchRestoreKind = 'drill' | 'preview';
 
 /** A request for a drill or preview. The operator chooses the server when the task starts. */
-export interface ScratchRestoreRequest {
+export interface ScratchRestoreRequest extends TaskRequest {
   readonly kind: ScratchRestoreKind;
   readonly target: RestoreTarget;
   /** The backup ID, or null to choose automatically. */
@@ -179,56 +186,37 @@ export interface ScratchRestoreRequest {
    */
   readonly server: string | null;
   /** For drills: restore from the off-site copy, as if all local archives were lost. */
-  readonly isRemote?: true;
+  readonly isRemote: boolean;
   /** For drills: also rehearse this major upgrade on the restored copy. */
-  readonly upgrade?: UpgradeTarget;
+  readonly upgrade: UpgradeTarget | null;
   /** For previews: the server removes the copy after one dump, even if the CLI has been killed. */
-  readonly isForDump?: true;
-  readonly by: string;
-  /** When the request was made, in ISO 8601. */
-  readonly at: string;
+  readonly isForDump: boolean;
 }
 
 /** Instructs an instance manager to run one drill or preview. */
-export interface ScratchRestoreInstruction extends Pick<ScratchRestoreRequest, 'isForDump'> {
+export interface ScratchRestoreInstruction extends Omit<
+  ScratchRestoreRequest,
+  keyof TaskRequest | 'server'
+> {
   readonly id: string;
-  readonly kind: ScratchRestoreKind;
-  readonly target: RestoreTarget;
-  readonly backup: string | null;
   /** For drills: a query on the cluster's database that must return true for the restored data. */
   readonly query: string | null;
-  /**
-   * Whether to restore from the off-site copy. Do not send this flag to older instance managers,
-   * which would ignore it and read their local archive.
-   */
-  readonly isRemote?: true;
-  /** For drills: also rehearse this major upgrade on the restored copy. */
-  readonly upgrade?: UpgradeTarget;
 }
 
-/** A pending or running drill or preview, as stored in the state record. */
-export interface ScratchRestoreTask {
-  readonly request: ScratchRestoreRequest;
-  /** Details of the running task, or null if it has not started. */
-  readonly begun: {
-    readonly server: string;
-    readonly order: ScratchRestoreInstruction;
-    /** The term in which it started. Absent before 0.5.0. */
-    readonly term?: number;
-    /** When the task started, in ISO 8601. */
-    readonly at: string;
-  } | null;
+export interface ScratchRestoreAttempt extends OrderedAttempt<ScratchRestoreInstruction> {
+  /** When the attempt began, in ISO 8601. */
+  readonly at: string;
 }
 
-/** An instance manager's progress on a drill or preview. */
-export interface ScratchRestoreProgress {
-  readonly id: string;
-  /**
-   * `ready` means that a preview is accepting connections. `given up` means that the server
-   * cancelled the task in favor of higher-priority work.
-   */
-  readonly state: 'running' | 'ready' | 'ended' | 'given up';
-  readonly words: string;
+export type ScratchRestoreTask = Task<ScratchRestoreRequest, ScratchRestoreAttempt>;
+
+/**
+ * `ready` means that a preview is accepting connections. `given up` means that the server cancelled
+ * the task in favor of higher-priority work.
+ */
+export interface ScratchRestoreProgress extends TaskProgress<
+  'running' | 'ready' | 'ended' | 'given up'
+> {
   /** A preview does not expire while it is being dumped. */
   readonly isDumping?: true;
   /** The outcome of the restore, or null while recovery is in progress. */
@@ -259,9 +247,7 @@ export interface RestoreDurations {
 }
 
 /** The outcome of the last drill or preview. */
-export interface ScratchRestoreResult extends ScratchRestoreOutcome {
-  readonly id: string;
-  readonly server: string;
+export interface ScratchRestoreResult extends ScratchRestoreOutcome, TaskResult<RecoveryProblem> {
   /** Set if the source was the off-site copy. */
   readonly isRemote?: true;
   /** When the result was recorded, in ISO 8601. */

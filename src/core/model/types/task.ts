@@ -20,6 +20,13 @@ export interface TaskAttempt {
   readonly server: string;
 }
 
+/** An attempt of a task that can be repeated. Each attempt has its own order, with a new ID. */
+export interface OrderedAttempt<Order> extends TaskAttempt {
+  readonly order: Order;
+  /** The term in which the attempt began, or null if a version before 0.5.0 began it. */
+  readonly term: number | null;
+}
+
 /** What a server reports about an attempt. */
 export interface TaskProgress<State extends string = 'running' | 'done' | 'failed'> {
   /** The ID of the attempt. */

@@ -2,13 +2,13 @@
  * Rules for scheduled restore drills. As with backups, a single run makes up for all missed runs.
  */
 import { type CronSchedule, nextCronOccurrence } from '../../model/cron';
-import { DRILL_RECOVERY_TARGET } from '../../backups/restore/scratch-restore';
+import { buildScratchRestoreRequest } from '../../backups/restore/scratch-restore';
 import { type ClusterView } from '../../model/situation';
 import { type ScheduleState } from '../../model/state';
-import { setDrillSchedule, recordScratchRestoreRequest } from '../transitions/backups';
-import { chooseBackupServer } from './backup';
+import { chooseTaskServer } from '../task-servers';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { findOperationBlocker } from '../../availability/operations/active';
+import { recordTaskRequest } from '../transitions/tasks';
 
 interface ScheduleChange {
   readonly schedule: ScheduleState | null;
@@ -30,10 +30,13 @@ export const drillScheduleRules: readonly Rule[] = [
     },
     because: (followed) => `the restore drill schedule has changed: ${describe(followed)}`,
     steps: (followed, view) =>
-      buildStateUpdateSteps(setDrillSchedule(view.state, followed.schedule), {
-        summary: 'update the restore drill schedule',
-        message: `restore drill schedule updated: ${describe(followed)}`,
-      }),
+      buildStateUpdateSteps(
+        { ...view.state, drillSchedule: followed.schedule },
+        {
+          summary: 'update the restore drill schedule',
+          message: `restore drill schedule updated: ${describe(followed)}`,
+        },
+      ),
   }),
   rule<ScheduleState>({
     id: 'drill-due',
@@ -44,29 +47,23 @@ export const drillScheduleRules: readonly Rule[] = [
       const dueAt = followed?.nextDueAt ?? null;
       if (followed === null || dueAt === null) return null;
       if (scratchRestore !== null || Date.parse(dueAt) > Date.parse(view.situation.now))
-        return null;
+        {return null;}
       if (findOperationBlocker(view, 'drill') !== null) return null;
-      return chooseBackupServer(view, { server: serverOf(view) }) === null ? null : followed;
+      return chooseTaskServer(view, { server: serverOf(view) }) === null ? null : followed;
     },
     because: ({ nextDueAt }) => `a restore drill has been due since ${nextDueAt ?? ''}`,
     steps: (followed, view) => {
       const { now } = view.situation;
       const { nextDueAt } = followed;
-      const requested = recordScratchRestoreRequest(view.state, {
-        kind: 'drill',
-        target: DRILL_RECOVERY_TARGET,
-        backup: null,
-        server: serverOf(view),
-        ...(view.spec.backup.drill?.remote === true ? { isRemote: true as const } : {}),
-        by: 'the drill schedule',
-        at: now,
-      });
-      const next = {
+      const isRemote = view.spec.backup.drill?.remote === true;
+      const origin = { by: 'the drill schedule', at: now };
+      const request = buildScratchRestoreRequest({ server: serverOf(view), isRemote, ...origin });
+      const drillSchedule = {
         ...followed,
         nextDueAt: nextCronOccurrence(followed, now),
         last: { dueAt: nextDueAt ?? now, at: now },
       };
-      return buildStateUpdateSteps(setDrillSchedule(requested, next), {
+      return buildStateUpdateSteps(recordTaskRequest({ ...view.state, drillSchedule }, request), {
         summary: 'request a restore drill',
         message: `requested the restore drill scheduled for ${nextDueAt ?? ''}`,
       });

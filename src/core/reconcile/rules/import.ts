@@ -14,17 +14,17 @@ import {
 } from '../../model/types/import';
 import { type ClusterView } from '../../model/situation';
 import { type ClusterState } from '../../model/state';
-import { recordBackupRequest } from '../transitions/backups';
+import { recordTaskRequest } from '../transitions/tasks';
 import { dismissEarlierLosses } from '../transitions/losses';
 import { buildStateUpdateSteps, rule, type Rule, type StateUpdate } from './rule';
 import { findOperationBlocker } from '../../availability/operations/active';
 import { RECONNECTION_MS } from '../../model/types/backup';
+import { BACKUP_RETRIES, buildBackupRequest } from '../../backups/backup';
 
 /** The source may have been shut down right after the cutover, so the cleanup cannot wait forever. */
 const CLEANUP_TIMEOUT_MS = 60 * 60_000;
 const CLEANUP_NOTE =
   'The source could not be cleaned up. If it still exists, drop its replication slots whose names start with pgswarm_import_.';
-const BACKUP_RETRIES = 2;
 
 interface Transition {
   readonly next: ImportTask;
@@ -129,17 +129,15 @@ function findFirstBackup(view: ClusterView): Transition | null {
   return {
     next,
     message: 'requested a backup of the imported data',
-    state: recordBackupRequest(state, {
-      method: 'base',
-      incremental: false,
-      format: 'tar',
-      bytesPerSecondMax: null,
-      server: null,
-      by: 'the cutover',
-      retries: BACKUP_RETRIES,
-      at: situation.now,
-      delayMs: RECONNECTION_MS,
-    }),
+    state: recordTaskRequest(
+      state,
+      buildBackupRequest({
+        by: 'the cutover',
+        retries: BACKUP_RETRIES,
+        at: situation.now,
+        delayMs: RECONNECTION_MS,
+      }),
+    ),
   };
 }
 

@@ -1,64 +1,29 @@
 /** Rules that load a dump into the running primary. */
-import { describeDumpLoad, FILE_LOAD_EXPIRY_MS, KEPT_DATABASE_PREFIX } from '../../backups/load';
-import {
-  type DumpLoadRequest,
-  type DumpLoadResult,
-  type DumpLoadTask,
-  type FileLoad,
-} from '../../model/types/backup';
+import { FILE_LOAD_EXPIRY_MS, KEPT_DATABASE_PREFIX } from '../../backups/load';
+import { type FileLoad } from '../../model/types/backup';
 import { type ClusterView } from '../../model/situation';
-import { recordDumpLoadStart, recordDumpLoadResult } from '../transitions/backups';
+import { recordDumpLoadResult } from '../transitions/backups';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
-import { describeMissingProgress } from './task-progress';
-import { findOperationBlocker } from '../../availability/operations/active';
 import { recordFileLoad, removeFileLoad } from '../transitions/file-loads';
+import { TASK_KINDS } from '../../backups/tasks';
+import { buildTaskRules } from './tasks';
 
 export const dumpLoadRules: readonly Rule[] = [
-  rule<DumpLoadResult>({
-    id: 'load-end',
-    actsWhilePaused: true,
-    about: 'Records whether loading a dump succeeded, failed or was interrupted.',
-    when: findLoadResult,
-    because: describeResult,
-    steps: (result, view) =>
-      buildStateUpdateSteps(recordDumpLoadResult(view.state, result), {
-        summary: 'record the result of loading the dump',
-        message: describeResult(result, view),
-      }),
-  }),
-  rule<{ readonly server: string; readonly bootId: string; readonly task: DumpLoadTask }>({
-    id: 'load-begin',
-    about: 'Starts loading a requested dump on the primary.',
-    when: (view) => {
-      const { load: task } = view.state;
-      if (task === null || task.begun !== null) return null;
-      if (findOperationBlocker(view, 'load') !== null) return null;
-      const report = view.primary?.report ?? null;
+  ...buildTaskRules({
+    ...TASK_KINDS.load,
+    subject: 'a load of a dump',
+    isRepeatable: false,
+    assign: ({ primary }) => {
+      const report = primary?.report ?? null;
       if (report?.postgres.state !== 'primary') return null;
-      return { server: report.server, bootId: report.bootId, task };
+      return { server: report.server, bootId: report.bootId };
     },
-    because: ({ server, task }) => `${server} is ready to load ${describeDumpLoad(task.request)}`,
-    steps: ({ server, bootId, task }, view) =>
-      buildStateUpdateSteps(recordDumpLoadStart(view.state, { server, bootId }), {
-        summary: `load ${describeDumpLoad(task.request)} on ${server}`,
-        message: `${server} started loading ${describeDumpLoad(task.request)}, requested by ${task.request.by}`,
-      }),
-  }),
-  rule<DumpLoadTask>({
-    id: 'load-waits',
-    about: 'A dump is being loaded, or is waiting for the primary or for another operation.',
-    when: ({ state }) => state.load,
-    because: ({ request, begun }, view) => {
-      const { primary } = view;
-      if (begun === null) {
-        const why = findOperationBlocker(view, 'load') ?? 'no primary is available';
-        return `the load of ${describeDumpLoad(request)} is waiting because ${why}`;
-      }
-      const work = primary?.report?.load ?? null;
-      const progress =
-        work?.id === request.at ? work.words : describeMissingProgress(primary?.report ?? null);
-      return `${begun.server} is loading ${describeDumpLoad(request)}: ${progress}`;
+    recordEnd: (state, { id, server, problem }, progress) => {
+      const outdatedColumns = problem === null ? progress?.outdatedColumns : undefined;
+      const result = { id, server, problem, ...(outdatedColumns && { outdatedColumns }) };
+      return recordDumpLoadResult(state, result);
     },
+    describeSuccess: () => 'completed',
   }),
   rule<string>({
     id: 'load-interrupted',
@@ -103,48 +68,8 @@ function findAbandonedFileLoad({ state, situation, nowMs }: ClusterView): FileLo
   return state.fileLoads.find(isExpired) ?? null;
 }
 
-function findLoadResult(view: ClusterView): DumpLoadResult | null {
-  const { load } = view.state;
-  if (load?.begun == null) return null;
-  const { request, begun } = load;
-  const result = { id: request.at, server: begun.server };
-  const lost = interruptionReason(begun, view);
-  if (lost !== null) return { ...result, problem: `${lost}; ${interruptedLoadHint(request)}` };
-  const work = view.primary?.report?.load ?? null;
-  if (work?.id !== request.at || work.state === 'running') return null;
-  if (work.state !== 'done') return { ...result, problem: work.words };
-  const { outdatedColumns } = work;
-  return { ...result, problem: null, ...(outdatedColumns && { outdatedColumns }) };
-}
-
-/**
- * Explains why the dump load was interrupted and will never report a result. Returns null if it was
- * not interrupted.
- */
-function interruptionReason(
-  { server, bootId }: NonNullable<DumpLoadTask['begun']>,
-  { primary }: ClusterView,
-): string | null {
-  if (primary?.name !== server) return `${server} is no longer the primary`;
-  const isSameBoot = primary.report === null || primary.report.bootId === bootId;
-  return isSameBoot ? null : 'the instance manager restarted';
-}
-
-const interruptedLoadHint = ({ database }: DumpLoadRequest): string =>
-  `check database ${database}, and load the dump again if necessary`;
-
 /** Finds the original of a database that an earlier pgswarm version had only partly replaced. */
 function findKeptDatabase({ state, primary }: ClusterView): string | null {
   const closed = state.load === null ? primary?.report?.closedDatabases : undefined;
   return closed?.find((name) => name.startsWith(KEPT_DATABASE_PREFIX)) ?? null;
-}
-
-function describeResult(
-  { server, problem }: DumpLoadResult,
-  { state: { load } }: ClusterView,
-): string {
-  const what = load === null ? 'a dump' : describeDumpLoad(load.request);
-  return problem === null
-    ? `loaded ${what} on ${server}`
-    : `could not load ${what} on ${server}: ${problem}`;
 }

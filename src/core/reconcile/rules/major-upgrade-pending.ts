@@ -8,12 +8,10 @@ import { describePendingUpgrade, type PendingUpgrade } from '../../migration/maj
 import { isMajorUpgradeActive } from '../../model/major-upgrade-task';
 import { type MajorUpgradeTask } from '../../model/types/major-upgrade';
 import { findOffSiteStore } from '../../backups/off-site/status';
-import { DRILL_RECOVERY_TARGET } from '../../backups/restore/scratch-restore';
 import { type ClusterView } from '../../model/situation';
 import { type Spec } from '../../model/spec/spec';
 import { type ClusterState } from '../../model/state';
 import { isInUpdateWindow } from '../../swarm/services/image';
-import { recordScratchRestoreRequest } from '../transitions/backups';
 import {
   adoptSystemChanges,
   beginUpgradeAttempt,
@@ -26,6 +24,8 @@ import {
 } from '../transitions/major-upgrade';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { chooseLinkedServers, chooseUpgradeMethod } from '../../migration/major-upgrade/linking';
+import { recordTaskRequest } from '../transitions/tasks';
+import { buildScratchRestoreRequest } from '../../backups/restore/scratch-restore';
 
 const declaredVersion = ({ situation }: ClusterView): number =>
   situation.record.spec.postgres.version;
@@ -168,15 +168,14 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
     because: ({ to }) => `the upgrade to PostgreSQL ${to} has not been rehearsed`,
     steps: ({ to }, view) =>
       buildStateUpdateSteps(
-        recordScratchRestoreRequest(view.state, {
-          kind: 'drill',
-          target: DRILL_RECOVERY_TARGET,
-          backup: null,
-          server: null,
-          by: 'the major upgrade',
-          at: view.situation.now,
-          upgrade: { to, method: chooseUpgradeMethod(view) },
-        }),
+        recordTaskRequest(
+          view.state,
+          buildScratchRestoreRequest({
+            by: 'the major upgrade',
+            at: view.situation.now,
+            upgrade: { to, method: chooseUpgradeMethod(view) },
+          }),
+        ),
         {
           summary: 'request the rehearsal',
           message: `a rehearsal of the upgrade to PostgreSQL ${to} was requested`,

@@ -21,7 +21,8 @@ import {
 } from '../transitions/rollback';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { type ClusterState } from '../../model/state';
-import { recordBackupRequest } from '../transitions/backups';
+import { recordTaskRequest } from '../transitions/tasks';
+import { buildBackupRequest } from '../../backups/backup';
 
 function describeHold({ evidence }: DetectedRollback, view: ClusterView): string {
   const newest = findServerWithNewestData(view);
@@ -50,15 +51,10 @@ function describeFork({ state, primary }: ClusterView): string {
 function withNewBackup({ state, servers, situation }: ClusterView): ClusterState {
   const hasBackups = servers.some(({ lastReport }) => (lastReport?.backups.length ?? 0) > 0);
   if (!hasBackups && state.lastBackup === null) return state;
-  return recordBackupRequest(state, {
-    method: 'base',
-    incremental: false,
-    format: 'tar',
-    bytesPerSecondMax: null,
-    server: state.primary,
-    by: 'pgswarm resolve',
-    at: situation.now,
-  });
+  return recordTaskRequest(
+    state,
+    buildBackupRequest({ server: state.primary, by: 'pgswarm resolve', at: situation.now }),
+  );
 }
 
 export const rollbackRules: readonly Rule[] = [

@@ -8,11 +8,12 @@ import { type ScheduleFailure } from '../../model/types/backup';
 import { type ClusterView } from '../../model/situation';
 import { type ScheduleSpec } from '../../model/spec/spec';
 import { type ClusterState, type ScheduleState } from '../../model/state';
-import { recordScheduledBackupRequest, setBackupSchedules } from '../transitions/backups';
-import { describeTaskWait, chooseBackupServer } from './backup';
+import { describeTaskWait, chooseTaskServer } from '../task-servers';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { findOperationBlocker } from '../../availability/operations/active';
 import { formatCount } from '../../base/plural';
+import { buildBackupRequest } from '../../backups/backup';
+import { recordTaskRequest } from '../transitions/tasks';
 
 type Schedules = ClusterState['schedules'];
 
@@ -42,10 +43,7 @@ export const backupScheduleRules: readonly Rule[] = [
     because: (schedules) => `the backup schedules have changed: ${describe(schedules)}`,
     steps: (schedules, view) =>
       buildStateUpdateSteps(
-        {
-          ...setBackupSchedules(view.state, schedules),
-          scheduleFailures: declaredScheduleFailures(view),
-        },
+        { ...view.state, schedules, scheduleFailures: declaredScheduleFailures(view) },
         {
           summary: 'update the backup schedules',
           message: `backup schedules updated: ${describe(schedules)}`,
@@ -57,9 +55,7 @@ export const backupScheduleRules: readonly Rule[] = [
     about:
       'Requests a scheduled backup when it is due, provided that a server is available and no operation conflicts with it. A single backup makes up for all missed runs.',
     when: (view) => {
-      const due = findDueSchedules(view).find(
-        ({ spec }) => chooseBackupServer(view, spec) !== null,
-      );
+      const due = findDueSchedules(view).find(({ spec }) => chooseTaskServer(view, spec) !== null);
       if (due === undefined || view.state.backup !== null) return null;
       return findOperationBlocker(view, 'backup') === null ? due : null;
     },
@@ -67,25 +63,20 @@ export const backupScheduleRules: readonly Rule[] = [
     steps: ({ spec, followed, since }, view) => {
       const { now } = view.situation;
       const due = countDueCronRuns(spec, since, now) ?? { at: since, count: 1 };
+      const { name, method, server } = spec;
+      const incremental = spec.incremental && !needsNewChain(view);
+      const origin = { by: `schedule ${name}`, at: now, schedule: name };
+      const request = buildBackupRequest({ method, incremental, server, ...origin });
       const next = {
-        name: spec.name,
-        followed: {
-          ...followed,
-          nextDueAt: nextCronOccurrence(spec, now),
-          last: { dueAt: due.at, at: now },
-        },
+        ...followed,
+        nextDueAt: nextCronOccurrence(spec, now),
+        last: { dueAt: due.at, at: now },
       };
-      return buildStateUpdateSteps(
-        recordScheduledBackupRequest(
-          view.state,
-          requestOf(needsNewChain(spec, view) ? { ...spec, incremental: false } : spec, now),
-          next,
-        ),
-        {
-          summary: `request a ${spec.method} backup for schedule ${spec.name}`,
-          message: `schedule ${spec.name} requested a ${spec.method} backup: ${describeDueRuns(due, since)}`,
-        },
-      );
+      const schedules = { ...view.state.schedules, [name]: next };
+      return buildStateUpdateSteps(recordTaskRequest({ ...view.state, schedules }, request), {
+        summary: `request a ${method} backup for schedule ${name}`,
+        message: `schedule ${name} requested a ${method} backup: ${describeDueRuns(due, since)}`,
+      });
     },
   }),
   rule<DueSchedule>({
@@ -101,11 +92,11 @@ export const backupScheduleRules: readonly Rule[] = [
 const MAX_CHAIN_AGE_MS = (7 * 24 - 1) * 60 * 60_000;
 
 /** Without full backups, a chain of incremental ones would grow forever and never expire. */
-function needsNewChain({ incremental }: ScheduleSpec, view: ClusterView): boolean {
+function needsNewChain(view: ClusterView): boolean {
   const hasFullSchedule = view.spec.backup.schedules.some(
     (each) => each.method === 'base' && !each.incremental && !each.suspend,
   );
-  if (!incremental || hasFullSchedule) return false;
+  if (hasFullSchedule) return false;
   const backups = view.servers.flatMap(({ lastReport }) => lastReport?.backups ?? []);
   const startTimes = backups
     .filter(({ method, parent }) => method === 'base' && parent === null)
@@ -149,20 +140,6 @@ function desiredSchedules(
 
 const isSame = (declared: ScheduleSpec, followed: ScheduleState | undefined): boolean =>
   followed?.schedule === declared.schedule && followed.timeZone === declared.timeZone;
-
-const requestOf = (
-  { name, method, incremental, server }: ScheduleSpec,
-  at: string,
-): Parameters<typeof recordScheduledBackupRequest>[1] => ({
-  method,
-  incremental,
-  format: 'tar',
-  bytesPerSecondMax: null,
-  server,
-  by: `schedule ${name}`,
-  schedule: name,
-  at,
-});
 
 const describe = (schedules: Schedules): string =>
   Object.entries(schedules)

@@ -9,7 +9,7 @@ import {
 } from '../../model/types/major-upgrade';
 import { type ClusterState } from '../../model/state';
 import { truncate } from '../../base/truncate';
-import { recordBackupRequest } from './backups';
+import { recordTaskRequest } from './tasks';
 import { type OperationKind } from '../../model/types/operations';
 import { cancelOperations, cancelSuperseded } from './cancellation';
 import {
@@ -19,6 +19,7 @@ import {
 } from '../../backups/earlier-systems/history';
 import { type EarlierCopies } from '../../model/protocol/off-site-report';
 import { RECONNECTION_MS } from '../../model/types/backup';
+import { BACKUP_RETRIES, buildBackupRequest } from '../../backups/backup';
 
 const MAX_RETIRED_SYSTEMS = 8;
 
@@ -56,10 +57,8 @@ export function repeatUpgradeRehearsal(state: ClusterState, generation: number):
 export const withdrawMajorUpgrade = (state: ClusterState): ClusterState => ({
   ...state,
   majorUpgrade: null,
-  scratchRestore: state.scratchRestore?.request.upgrade === undefined ? state.scratchRestore : null,
+  scratchRestore: state.scratchRestore?.request.upgrade == null ? state.scratchRestore : null,
 });
-
-const BACKUP_RETRIES = 2;
 
 /** Requests a base backup, unless a backup has already been requested. */
 export const requestUpgradeBackup = (
@@ -68,17 +67,16 @@ export const requestUpgradeBackup = (
   at: string,
 ): ClusterState =>
   state.backup === null
-    ? recordBackupRequest(state, {
-        method: 'base',
-        incremental: false,
-        format: 'tar',
-        bytesPerSecondMax: null,
-        server,
-        by: 'the major upgrade',
-        at,
-        retries: BACKUP_RETRIES,
-        delayMs: RECONNECTION_MS,
-      })
+    ? recordTaskRequest(
+        state,
+        buildBackupRequest({
+          server,
+          by: 'the major upgrade',
+          at,
+          retries: BACKUP_RETRIES,
+          delayMs: RECONNECTION_MS,
+        }),
+      )
     : state;
 
 export const beginUpgradeAttempt = (

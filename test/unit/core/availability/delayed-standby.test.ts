@@ -29,6 +29,7 @@ import {
   withReport,
   withState,
 } from '../../../support/world';
+import { buildBackupRequest } from '../../../../src/core/backups/backup';
 
 const HOUR_MS = 3_600_000;
 const SHIPPED: DelayedStandbySpec = { replication: 'archive', hotStandby: true, applyDelayMs: 0 };
@@ -168,8 +169,7 @@ describe('a delayed standby', () => {
         const alone = withReport(cluster, 'pg2', null);
         const busy = withState(alone, { contract: desiredLeaseContract(view(alone)) });
         const takerOf = (server: string | null): string | undefined => {
-          const order = { method: 'base', format: 'tar', incremental: false } as const;
-          const request = { ...order, bytesPerSecondMax: null, at: '', by: 'ann', server };
+          const request = buildBackupRequest({ at: '', by: 'ann', server });
           const [step] = decide(withState(busy, { backup: { request, begun: null } })).steps;
           return step?.kind === 'record' ? step.next.backup?.begun?.server : undefined;
         };

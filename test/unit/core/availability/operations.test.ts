@@ -190,7 +190,7 @@ describe('the table of conflicts', () => {
         restart,
         reclones,
         backup,
-        scratchRestore: rehearsal,
+        scratchRestore,
         load,
         fileLoads,
       } = situation.state!;
@@ -198,7 +198,7 @@ describe('the table of conflicts', () => {
         restart,
         reclones,
         backup,
-        scratchRestore: rehearsal,
+        scratchRestore,
         load,
         fileLoads,
       });

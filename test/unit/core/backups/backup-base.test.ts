@@ -1,9 +1,8 @@
 import { expect } from 'chai';
-import { summarizeBackup } from '../../../../src/core/backups/backup';
+import { buildBackupRequest, summarizeBackup } from '../../../../src/core/backups/backup';
 import {
   type Backup,
   type BackupInstruction,
-  type BackupRequest,
   type BackupSummary,
   type CataloguedBackup,
 } from '../../../../src/core/model/types/backup';
@@ -359,15 +358,13 @@ describe('a backup failure', () => {
 
 it('an incremental backup never uses a damaged or unverified parent', () => {
   const { pair } = switchover();
-  const request: BackupRequest = {
-    method: 'base',
+  const request = buildBackupRequest({
     incremental: true,
     format: 'tar',
-    bytesPerSecondMax: null,
     server: 'pg2',
     by: 'ann',
     at: '2026-01-01T00:00:00.000Z',
-  };
+  });
   const taken = (id: string, changes: Partial<CataloguedBackup> = {}): BackupSummary =>
     summarizeBackup({ ...BACKUP, id, startedAt: id, verification: null, ...changes });
   const damage = { at: '2026-11-21T19:00:00.000Z', problem: 'a byte is wrong' };

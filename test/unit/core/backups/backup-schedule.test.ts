@@ -9,7 +9,7 @@ import {
   nextCronOccurrence,
   validateCronExpression,
 } from '../../../../src/core/model/cron';
-import { selectReportedBackups } from '../../../../src/core/backups/backup';
+import { buildBackupRequest, selectReportedBackups } from '../../../../src/core/backups/backup';
 import { decide } from '../../../../src/core/reconcile/decide';
 import { collectClusterSamples } from '../../../../src/core/reporting/metrics/cluster';
 import { recordBackupResult } from '../../../../src/core/reconcile/transitions/backups';
@@ -18,7 +18,7 @@ import { type ScheduleSpec } from '../../../../src/core/model/spec/spec';
 import { type ClusterState } from '../../../../src/core/model/state';
 import { buildClusterStatus } from '../../../../src/core/reporting/status';
 import { buildClusterView } from '../../../../src/core/reconcile/build-view';
-import { type BackupSummary, type BackupTask } from '../../../../src/core/model/types/backup';
+import { type BackupSummary } from '../../../../src/core/model/types/backup';
 import { BACKUP } from '../../../support/healthy';
 import fc from '../../../support/properties';
 import {
@@ -197,6 +197,10 @@ describe('scheduled backups', () => {
       server: null,
       by: 'schedule nightly',
       schedule: 'nightly',
+      retries: null,
+      interrupted: [],
+      isAutomatic: false,
+      delayMs: 0,
       at: '2026-11-21T02:00:00.500Z',
     });
     expect(lastEvent(due)).to.contain('due at 2026-11-21T02:00:00.000Z');
@@ -236,7 +240,7 @@ describe('scheduled backups', () => {
       new Date(started.now),
       plainTextStyler,
     );
-    expect(text).to.match(/pg1 is taking backup .*requested\s+at\s+2026-11-21T02:00/s);
+    expect(text).to.match(/backup \w+ on pg1: .*requested\s+at\s+2026-11-21T02:00/s);
   });
 
   describe('after one schedule fails and another succeeds', () => {
@@ -292,15 +296,13 @@ describe('scheduled backups', () => {
     it('accept only a manual backup of the same kind as a substitute', () => {
       for (const kind of [DUMP, NIGHTLY, FULL]) {
         const { method, incremental } = kind;
-        const request = {
+        const request = buildBackupRequest({
           method,
           incremental,
           format: 'tar',
-          bytesPerSecondMax: null,
-          server: null,
           by: 'ann',
           at: followed.now,
-        } as const;
+        });
         expectFailed(
           finish(withState(failing(FULL), { backup: { request, begun: null } }), null),
           kind !== FULL,
@@ -384,15 +386,11 @@ describe('scheduled backups', () => {
 
   it('wait for a running backup and then run in spec order', () => {
     const both = afterRecord(at(following(DUMP, NIGHTLY), '2026-11-20T12:00:00.000Z'));
-    const request: BackupTask['request'] = {
-      method: 'base',
-      incremental: false,
+    const request = buildBackupRequest({
       format: 'tar',
-      bytesPerSecondMax: null,
-      server: null,
       by: 'ann',
       at: '2026-11-21T01:59:00.000Z',
-    };
+    });
     const busy = withState(at(both, '2026-11-21T02:00:00.000Z'), {
       backup: { request, begun: null },
     });
@@ -432,7 +430,7 @@ describe('scheduled backups', () => {
     const waiting = withState(asked, { restart });
     expect(decide(waiting).steps).to.deep.equal([]);
     expect(because(waiting, 'backup-waits')).to.equal(
-      'a backup is waiting because a restart of pg2, pg1 is in progress',
+      'a base backup is waiting because a restart of pg2, pg1 is in progress',
     );
     expect(decide(asked).rule).to.equal('backup-begin');
   });

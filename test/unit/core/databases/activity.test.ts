@@ -16,7 +16,7 @@ import {
 } from '../../../../src/core/databases/activity/recurring';
 import { listAdmittingMethods } from '../../../../src/core/databases/access/hba-admission';
 import { checkHba } from '../../../../src/core/databases/access/hba';
-import { chooseBackupServer } from '../../../../src/core/reconcile/rules/backup';
+import { chooseTaskServer } from '../../../../src/core/reconcile/task-servers';
 import { IncidentLog } from '../../../../src/instance/postgres/incident-log';
 import { findStoppedProcess, isProcessHung } from '../../../../src/core/databases/activity/hang';
 import { type ActivitySample } from '../../../../src/core/databases/activity/sample';
@@ -318,7 +318,7 @@ describe('a server with damaged pages', () => {
 
   it('takes a backup only if there is no other server', () => {
     const choose = (situation: ClusterSnapshot): string | undefined =>
-      chooseBackupServer(buildClusterView(situation, situation.state!), { server: null })?.name;
+      chooseTaskServer(buildClusterView(situation, situation.state!), { server: null })?.name;
     const standbys = withReport(damaged, 'pg3', { findings: [CORRUPT] });
     const all = withReport(standbys, 'pg1', { findings: [CORRUPT] });
     expect([damaged, standbys, all].map(choose)).to.deep.equal(['pg3', 'pg1', 'pg2']);

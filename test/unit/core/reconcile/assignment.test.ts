@@ -129,11 +129,11 @@ describe('the open segment', () => {
 
 describe('a preview on a standby', () => {
   it('continues until a requested restore has been found possible', () => {
-    const rehearsal = { request: {}, begun: { server: 'pg2', order: { id: 'x' } } } as never;
+    const scratchRestore = { request: {}, begun: { server: 'pg2', order: { id: 'x' } } } as never;
     const request = { id: 'r', target: { point: { kind: 'latest' } } } as never;
     const orderWith = (current: InPlaceRestoreRequest | null): unknown => {
       const restore = { server: 'pg1', wanted: request, current, decision: null };
-      const situation = withState(running(), { scratchRestore: rehearsal, restore });
+      const situation = withState(running(), { scratchRestore, restore });
       return findAssignment(buildClusterView(situation, situation.state!), 'pg2')?.scratchRestore
         ?.id;
     };

@@ -65,8 +65,16 @@ const REFUSED = {
   refused: { reason: 'SettingsRolledBack', message: 'too much' },
 } as const;
 const LOAD: DumpLoadTask = {
-  request: { backup: 'd1', database: 'app', replace: false, by: 'grace', at: pair.now },
+  request: {
+    backup: 'd1',
+    database: 'app',
+    replace: false,
+    requiresAllRows: false,
+    by: 'grace',
+    at: pair.now,
+  },
   begun: { server: 'pg1', bootId: 'model' },
+  cancelledBy: null,
 };
 const imaged = (situation: ClusterSnapshot): ClusterSnapshot =>
   withSpec(situation, { image: 'pgswarm:next' });

@@ -3,12 +3,12 @@
  * cluster and names the expected rule. A separate test checks that every rule has a case.
  */
 import { expect } from 'chai';
-import {
-  recordBackupRequest,
-  recordBackupResult,
-} from '../../../../src/core/reconcile/transitions/backups';
+import { recordBackupResult } from '../../../../src/core/reconcile/transitions/backups';
 import { type RecoveryWindowReport } from '../../../../src/core/model/types/archive';
-import { DRILL_RECOVERY_TARGET } from '../../../../src/core/backups/restore/scratch-restore';
+import {
+  buildScratchRestoreRequest,
+  DRILL_RECOVERY_TARGET,
+} from '../../../../src/core/backups/restore/scratch-restore';
 import {
   type InPlaceRestoreRequest,
   type RestoreProgress,
@@ -17,7 +17,6 @@ import {
   type ScratchRestoreTask,
 } from '../../../../src/core/model/types/restore';
 import {
-  type BackupRequest,
   type BackupSummary,
   type BackupTask,
   type DumpLoadRequest,
@@ -26,7 +25,6 @@ import {
 import { type ObservedTask } from '../../../../src/core/model/observation';
 import {
   PROTOCOL_0_2_0,
-  PROTOCOL_VERSION,
   type ArchiveReport,
   type PrimaryReport,
   type Report,
@@ -56,6 +54,8 @@ import {
   withSwarm,
 } from '../../../support/world';
 import { ARCHIVE as HEALTHY_ARCHIVE } from '../../../support/healthy';
+import { buildBackupRequest } from '../../../../src/core/backups/backup';
+import { recordTaskRequest } from '../../../../src/core/reconcile/transitions/tasks';
 
 const { pair, asked, checkpointing, stopping, promoting } = switchover();
 /** pg2 has copied the shared data, but the state record still points to pg1's directory. */
@@ -118,10 +118,15 @@ const LOAD: DumpLoadRequest = {
   backup: 'd1',
   database: 'app',
   replace: false,
+  requiresAllRows: false,
   by: 'grace',
   at: '2026-01-01T00:09:00.000Z',
 };
-const LOADING: DumpLoadTask = { request: LOAD, begun: { server: 'pg1', bootId: 'model' } };
+const LOADING: DumpLoadTask = {
+  request: LOAD,
+  begun: { server: 'pg1', bootId: 'model' },
+  cancelledBy: null,
+};
 const SCHEDULE: ScheduleSpec = {
   name: 'nightly',
   schedule: '0 2 * * *',
@@ -220,23 +225,8 @@ const unfetched = (situation: ClusterSnapshot): ClusterSnapshot =>
     ],
   });
 
-const REQUEST: BackupRequest = {
-  method: 'base',
-  incremental: false,
-  format: 'tar',
-  bytesPerSecondMax: null,
-  server: null,
-  by: 'ann',
-  at: '2026-01-01T00:00:00.000Z',
-};
-const DRILL: ScratchRestoreTask['request'] = {
-  kind: 'drill',
-  target: DRILL_RECOVERY_TARGET,
-  backup: null,
-  server: null,
-  by: 'ann',
-  at: '2026-01-01T00:00:00.000Z',
-};
+const REQUEST = buildBackupRequest({ by: 'ann', at: '2026-01-01T00:00:00.000Z' });
+const DRILL = buildScratchRestoreRequest({ by: 'ann', at: '2026-01-01T00:00:00.000Z' });
 
 const BACKUP: BackupSummary = {
   ...{ id: 'b1', method: 'base', parent: null, format: 'tar', compression: 'zstd', server: 'pg1' },
@@ -266,7 +256,8 @@ const rehearsing = (
   request: { ...DRILL, kind },
   begun: {
     server: 'pg2',
-    order: { id: 'r1', kind, target: DRILL_RECOVERY_TARGET, backup: null, query: null },
+    order: { ...DRILL, id: 'r1', kind, query: null },
+    term: null,
     at,
   },
 });
@@ -288,6 +279,8 @@ const TAKING: BackupTask = {
   request: REQUEST,
   begun: {
     server: 'pg2',
+    term: null,
+    isOnStandby: true,
     order: {
       id: 'b1',
       method: 'base',
@@ -939,13 +932,12 @@ const CASES: readonly Case[] = [
     name: 'the last dump has failed',
     situation: withState(
       pair,
-      recordBackupResult(
-        recordBackupRequest(pair.state!, {
-          ...{ method: 'dump', incremental: false, format: 'tar', bytesPerSecondMax: null },
-          ...{ server: null, by: 'ada', at: pair.now },
-        }),
-        { id: 'b1', server: 'pg1', at: pair.now, problem: 'disk full' },
-      ),
+      recordBackupResult(recordTaskRequest(pair.state!, { ...REQUEST, method: 'dump' }), {
+        id: 'b1',
+        server: 'pg1',
+        at: pair.now,
+        problem: 'disk full',
+      }),
     ),
     rule: 'backup-not-recent',
     because: /run: pgswarm backup orders --method dump$/,
@@ -1076,7 +1068,7 @@ const CASES: readonly Case[] = [
     name: 'a requested backup runs on the standby',
     situation: withState(pair, { backup: { request: REQUEST, begun: null } }),
     rule: 'backup-begin',
-    because: /pg2 is available to take backup 20260101T001000Z/,
+    because: /pg2 is available to run base backup 20260101T001000Z/,
   },
   {
     name: 'a backup is requested on a stopped server',
@@ -1113,7 +1105,7 @@ const CASES: readonly Case[] = [
       backup: { id: 'b1', state: 'running', words: '40 % are written' },
     }),
     rule: 'backup-waits',
-    because: /pg2 is taking backup b1: 40 % are written/,
+    because: /base backup b1 on pg2: 40 % are written/,
   },
   {
     name: 'a report about an earlier backup is ignored',
@@ -1125,15 +1117,15 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'a requested load starts on the primary',
-    situation: withState(pair, { load: { request: LOAD, begun: null } }),
+    situation: withState(pair, { load: { ...LOADING, begun: null } }),
     rule: 'load-begin',
-    because: /pg1 is ready to load database app from backup d1/,
+    because: /pg1 is available to run a load of database app from backup d1/,
   },
   {
     name: 'a dump is being loaded',
     situation: withState(pair, { load: LOADING }),
     rule: 'load-waits',
-    because: /pg1 is loading database app from backup d1: not started yet/,
+    because: /a load of database app from backup d1 on pg1: not started yet/,
   },
   {
     name: 'a dump has been loaded',
@@ -1141,7 +1133,7 @@ const CASES: readonly Case[] = [
       load: { id: LOAD.at, state: 'done', words: 'loaded' },
     }),
     rule: 'load-end',
-    because: /loaded database app from backup d1 on pg1/,
+    because: /a load of database app from backup d1 on pg1 completed/,
   },
   {
     name: 'a role change has interrupted a backup',
@@ -1227,39 +1219,14 @@ const CASES: readonly Case[] = [
     rule: 'rehearsal-begin',
     because: /pg1 is available to run a restore drill/,
   },
-  ...[
-    {
-      first: PROTOCOL_VERSION,
-      second: PROTOCOL_VERSION,
-      rule: 'rehearsal-begin',
-      who: /pg2 is available to run an off-site restore drill/,
-    },
-    {
-      first: PROTOCOL_VERSION,
-      second: 1,
-      rule: 'rehearsal-begin',
-      who: /pg1 is available to run an off-site restore drill/,
-    },
-    {
-      first: 1,
-      second: 1,
-      rule: 'rehearsal-waits',
-      who: /off-site restore drill is waiting for a running server/,
-    },
-  ].map(({ first, second, rule, who }) => ({
-    name: `an off-site drill with protocols ${first} and ${second}`,
-    situation: withReport(
-      withReport(
-        withState(pair, { scratchRestore: { request: { ...DRILL, isRemote: true }, begun: null } }),
-        'pg1',
-        { protocol: first },
-      ),
-      'pg2',
-      { protocol: second },
-    ),
-    rule,
-    because: who,
-  })),
+  {
+    name: 'an off-site drill needs no local backup',
+    situation: withState(pair, {
+      scratchRestore: { request: { ...DRILL, isRemote: true }, begun: null },
+    }),
+    rule: 'rehearsal-begin',
+    because: /pg2 is available to run an off-site restore drill/,
+  },
   {
     name: 'a drill is running',
     situation: withReport(withState(pair, { scratchRestore: rehearsing('drill') }), 'pg2', {
@@ -1295,7 +1262,8 @@ const CASES: readonly Case[] = [
       },
     }),
     rule: 'rehearsal-again',
-    because: /a restore drill on pg2 was aborted: the server is to be stopped/,
+    because:
+      /a restore drill on pg2 was interrupted and will be repeated: the server is to be stopped/,
   },
   {
     name: 'a preview is ready',

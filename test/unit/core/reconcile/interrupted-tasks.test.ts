@@ -2,14 +2,24 @@
 import { expect } from 'chai';
 import { buildAssignment } from '../../../../src/core/reconcile/assignment';
 import { buildClusterView } from '../../../../src/core/reconcile/build-view';
-import { findBackupResult } from '../../../../src/core/reconcile/request-outcome';
+import { findTaskResult } from '../../../../src/core/reconcile/request-outcome';
 import {
-  DRILL_RECOVERY_TARGET,
+  buildScratchRestoreRequest,
   ZERO_RESTORE_DURATIONS,
 } from '../../../../src/core/backups/restore/scratch-restore';
 import { type ClusterSnapshot } from '../../../../src/core/model/situation';
-import { running, settle, withReport, withSpec, withState } from '../../../support/world';
+import {
+  running,
+  settle,
+  stoppedReport,
+  withReport,
+  withSpec,
+  withState,
+} from '../../../support/world';
 import { buildBackupWarnings } from '../../../../src/core/backups/interruptions';
+import { buildBackupRequest } from '../../../../src/core/backups/backup';
+import { recordTaskRequest } from '../../../../src/core/reconcile/transitions/tasks';
+import { decide } from '../../../../src/core/reconcile/decide';
 
 const KINDS = ['base', 'snapshot', 'dump', 'drill', 'preview'] as const;
 type Kind = (typeof KINDS)[number];
@@ -22,13 +32,10 @@ const viewOf = (world: ClusterSnapshot) => buildClusterView(world, world.state!)
 
 function request(kind: Kind, server: string | null, more = {}): ClusterSnapshot {
   const common = { server, by: 'ann', at: pair.now };
-  const options = { incremental: false, format: 'tar', bytesPerSecondMax: null, ...more } as const;
-  const target = { target: DRILL_RECOVERY_TARGET, backup: null };
-  return isScratch(kind)
-    ? withState(pair, { scratchRestore: { request: { ...common, ...target, kind }, begun: null } })
-    : withState(pair, {
-        backup: { request: { ...common, ...options, method: kind }, begun: null },
-      });
+  const requested = isScratch(kind)
+    ? buildScratchRestoreRequest({ ...common, kind })
+    : buildBackupRequest({ ...common, ...more, method: kind });
+  return withState(pair, recordTaskRequest(pair.state!, requested));
 }
 
 /** Lets the assigned server report on its task, if it is reachable and has received the order. */
@@ -36,14 +43,14 @@ function work(world: ClusterSnapshot, state: 'running' | 'done' | 'failed'): Clu
   const view = viewOf(world);
   const server = view.servers.find(({ name }) => name === taskOf(world)?.begun?.server);
   if (server?.report == null) return world;
-  const { backup, scratchRestore: rehearsal } = buildAssignment(view, server);
+  const { backup, scratchRestore } = buildAssignment(view, server);
   const problem =
     state === 'failed' ? ({ reason: 'DrillFailed', message: 'disconnected' } as const) : null;
   const outcome = { backup: null, restoredTo: null, durations: ZERO_RESTORE_DURATIONS, problem };
   return withReport(world, server.name, {
     backup: backup && { id: backup.id, state, words: state },
-    scratchRestore: rehearsal && {
-      id: rehearsal.id,
+    scratchRestore: scratchRestore && {
+      id: scratchRestore.id,
       state: state === 'running' ? state : 'ended',
       words: state,
       outcome,
@@ -141,7 +148,7 @@ describe('an interrupted backup, drill or preview', function () {
       const result =
         current.lastDrill ??
         current.lastPreview ??
-        findBackupResult({ pending: before.state!, current });
+        findTaskResult({ pending: before.state!, current }, 'backup');
       return result?.problem !== null || result.id === order.id;
     });
     expect(lost.map((each) => each.name)).to.eql([]);
@@ -163,6 +170,25 @@ describe('an interrupted backup, drill or preview', function () {
   it('is not repeated if it fails for a different reason', () => {
     for (const kind of KINDS) {
       expect(taskOf(calm(work(calm(request(kind, null)), 'failed'))), kind).to.equal(null);
+    }
+  });
+
+  it('is repeated when a paused cluster is resumed', () => {
+    for (const kind of KINDS) {
+      const postgres = stoppedReport('shut down in recovery');
+      const down = withReport(calm(request(kind, 'pg2')), 'pg2', { postgres });
+      const paused = withState(down, { paused: { by: 'ann', since: pair.now } });
+      expect(decide(paused).steps, kind).to.eql([]);
+      expect(decide(down).rule, kind).to.match(/-again$/);
+    }
+  });
+
+  it('is repeated if it fails while PostgreSQL is down, unless it runs its own server', () => {
+    for (const kind of KINDS) {
+      const failed = work(calm(request(kind, 'pg2')), 'failed');
+      const postgres = stoppedReport('shut down in recovery');
+      const { rule } = decide(withReport(failed, 'pg2', { postgres }));
+      expect(rule, kind).to.equal(isScratch(kind) ? 'rehearsal-end' : 'backup-again');
     }
   });
 

@@ -5,20 +5,21 @@ import { type DumpLoadRequest } from '../../../../src/core/model/types/backup';
 import { decide } from '../../../../src/core/reconcile/decide';
 import { type ClusterSnapshot } from '../../../../src/core/model/situation';
 import { buildClusterView } from '../../../../src/core/reconcile/build-view';
-import { recordDumpLoadRequest } from '../../../../src/core/reconcile/transitions/backups';
 import { afterRecord, running, switchover, withReport, withState } from '../../../support/world';
+import { recordTaskRequest } from '../../../../src/core/reconcile/transitions/tasks';
 
 const REQUEST: DumpLoadRequest = {
   backup: '20261121T050000Z',
   database: 'app',
   replace: true,
+  requiresAllRows: false,
   by: 'grace',
   at: '2026-11-21T18:00:00.000Z',
 };
 const ORDER = { id: REQUEST.at, backup: REQUEST.backup, database: 'app', replace: true };
 
 const wanted = (situation: ClusterSnapshot): ClusterSnapshot =>
-  withState(situation, { load: recordDumpLoadRequest(situation.state!, REQUEST).load });
+  withState(situation, { load: recordTaskRequest(situation.state!, REQUEST).load });
 const begun = (): ClusterSnapshot => afterRecord(wanted(running()));
 const told = (situation: ClusterSnapshot, server: string): unknown =>
   findAssignment(buildClusterView(situation, situation.state!), server)?.load;
@@ -45,7 +46,7 @@ describe('loading a dump', () => {
     const { rule, because } = decide(working('running', 'running pg_restore'));
     expect(rule).to.equal('load-waits');
     expect(because).to.equal(
-      'pg1 is loading database app from backup 20261121T050000Z: running pg_restore',
+      `a load of database app from backup 20261121T050000Z on pg1: running pg_restore (requested at ${REQUEST.at})`,
     );
   });
 

@@ -6,10 +6,7 @@ import {
   ZERO_RESTORE_DURATIONS,
 } from '../../../../src/core/backups/restore/scratch-restore';
 import { type ClusterState } from '../../../../src/core/model/state';
-import {
-  recordBackupResult,
-  recordBackupStart,
-} from '../../../../src/core/reconcile/transitions/backups';
+import { recordBackupResult } from '../../../../src/core/reconcile/transitions/backups';
 import { requestUpgradeBackup } from '../../../../src/core/reconcile/transitions/major-upgrade';
 import { markServerRestarted } from '../../../../src/core/reconcile/transitions/maintenance';
 import { endRestore } from '../../../../src/core/reconcile/transitions/restore';
@@ -71,14 +68,19 @@ const event =
     appendClusterEvent(state, { at, rule, message: rule });
 const begin =
   (id: string): Step =>
-  (state) =>
-    recordBackupStart(state, {
-      server: 'pg2',
-      order: {
-        ...{ id, method: 'base', format: 'tar', compression: 'none', parent: null },
-        ...{ bytesPerSecondMax: null, because: 'test' },
+  (state) => ({
+    ...state,
+    backup: state.backup && {
+      ...state.backup,
+      begun: {
+        ...{ server: 'pg2', term: state.term, isOnStandby: true },
+        order: {
+          ...{ id, method: 'base', format: 'tar', compression: 'none', parent: null },
+          ...{ bytesPerSecondMax: null, because: 'test' },
+        },
       },
-    });
+    },
+  });
 const end =
   (id: string, at = LATER): Step =>
   (state) =>
@@ -123,6 +125,15 @@ describe('the result that a command reports', () => {
     expect((await run('backup orders', [[cancel, event('backup')]])).text).to.include(
       'Backup not begun failed: off',
     );
+  });
+
+  it('is not that of the backup that follows a cancellation by a different operation', async () => {
+    const cancel: Step = (state) =>
+      cancelOperations(state, ['backup'], 'an in-place restore began');
+    for (const before of [[], [begin('own')]]) {
+      const { text } = await run('backup orders', [before, [cancel, ...otherBackup]]);
+      expect(text).to.include('cancelled, because an in-place restore began');
+    }
   });
 
   it('is not that of a later backup that has replaced its own result', async () => {
