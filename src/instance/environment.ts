@@ -6,7 +6,7 @@ import {
   OPERATOR_SERVICE,
   PEER_PORT,
   POSTGRES_PORT,
-  RESTORE_PREVIEW_PORT,
+  PREVIEW_PORT,
 } from '../core/base/names';
 
 export interface InstanceEnvironment {
@@ -41,7 +41,7 @@ export interface InstanceEnvironment {
   /** The directory that has a `VERSION/bin` subdirectory for each installed major version. */
   readonly programsDirectory: string;
   readonly postgresPort: number;
-  /** The port on which a restore preview listens. */
+  /** The port on which a preview listens. */
   readonly previewPort: number;
   readonly httpPort: number;
   /** The port for requests from peers, such as lease extension requests. */
@@ -111,7 +111,7 @@ export function parseInstanceEnvironment(variables: NodeJS.ProcessEnv): Instance
     binDirectory: variables['PGSWARM_PG_BIN'] ?? '',
     programsDirectory: text('PGSWARM_PG_ROOT', '/usr/lib/postgresql'),
     postgresPort: number('PGSWARM_PG_PORT', POSTGRES_PORT),
-    previewPort: number('PGSWARM_PREVIEW_PORT', RESTORE_PREVIEW_PORT),
+    previewPort: number('PGSWARM_PREVIEW_PORT', PREVIEW_PORT),
     httpPort: number('PGSWARM_HTTP_PORT', INSTANCE_PORT),
     peerPort: number('PGSWARM_PEER_PORT', PEER_PORT),
     proxySubnet: variables['PGSWARM_PROXY_SUBNET'] ?? null,

@@ -211,7 +211,7 @@ describe('tablespaces with PostgreSQL', function () {
     return backup.id;
   }
 
-  async function rehearse(
+  async function restoreCopy(
     order: Partial<ScratchRestoreInstruction>,
   ): Promise<ScratchRestoreProgress> {
     orders += 1;
@@ -300,7 +300,7 @@ describe('tablespaces with PostgreSQL', function () {
       const query = `select (select count(*) = 2000 from ${own}) and (select sum(n) = 4501500 from ${own}_later)`;
       const segment = await primary('select pg_walfile_name(pg_switch_wal())');
       await servers.until(servers.primary, ({ archive }) => (archive?.last?.file ?? '') >= segment);
-      const { outcome, words } = await rehearse({ backup, query });
+      const { outcome, words } = await restoreCopy({ backup, query });
       expect(outcome, words).to.deep.include({ backup, problem: null });
     });
   }
@@ -315,7 +315,7 @@ describe('tablespaces with PostgreSQL', function () {
     await primary("insert into price3 select g, 'tuesday' from generate_series(1, 20000) g");
     await primary('checkpoint');
 
-    const preview = await rehearse({ kind: 'preview', target: named('before-tuesday') });
+    const preview = await restoreCopy({ kind: 'preview', target: named('before-tuesday') });
     expect(preview, preview.words).to.include({ state: 'ready' });
     servers.tell({});
     expect(await primary(PRICES)).to.equal('tuesday 20000');
@@ -344,7 +344,7 @@ describe('tablespaces with PostgreSQL', function () {
     expect(await primary(location)).to.equal(`${DATA_MOUNT_PATH}/tablespaces/fast3`);
     const backup = await backUp({});
     const query = "select count(*) = 3000 and min(v) = 'wednesday' from price3";
-    const { outcome } = await rehearse({ backup, query });
+    const { outcome } = await restoreCopy({ backup, query });
     expect(outcome).to.deep.include({ backup, problem: null });
   });
 });

@@ -18,9 +18,9 @@ import { type CliPorts } from '../ports';
 import { RECOVERY_TARGET_OPTIONS } from '../restore-target';
 import { submitRequest } from '../submit-request';
 import { describeOmittedLosses } from '../text/data-loss-text';
-import { requestPreview, waitForPreview, type RestorePreviewCommandOptions } from './preview';
+import { requestPreview, waitForPreview, type PreviewCommandOptions } from './preview';
 
-export interface DumpOptions extends RestorePreviewCommandOptions {
+export interface DumpOptions extends PreviewCommandOptions {
   readonly database?: string;
   readonly schema?: readonly string[];
   readonly table?: readonly string[];

@@ -21,7 +21,7 @@ import { describeOmittedLosses } from '../text/data-loss-text';
 import { findTaskProgress } from '../../core/backups/tasks';
 import { cancelTask, requireTaskResult, submitTask, waitForTask } from '../tasks';
 
-export interface RestorePreviewCommandOptions extends RecoveryTargetOptions {
+export interface PreviewCommandOptions extends RecoveryTargetOptions {
   readonly server?: string;
   readonly wait: number;
 }
@@ -29,7 +29,7 @@ export interface RestorePreviewCommandOptions extends RecoveryTargetOptions {
 export async function requestPreview(
   ports: CliPorts,
   cluster: string,
-  options: RestorePreviewCommandOptions,
+  options: PreviewCommandOptions,
   { isForDump } = { isForDump: false },
 ): Promise<{ readonly after: ClusterState; readonly request: ScratchRestoreRequest }> {
   const spec = await readActiveSpec(ports.connect().store, cluster);
@@ -48,10 +48,10 @@ export async function requestPreview(
   return { after: await submitTask(ports, cluster, request), request };
 }
 
-export async function startRestorePreview(
+export async function startPreview(
   ports: CliPorts,
   cluster: string,
-  options: RestorePreviewCommandOptions,
+  options: PreviewCommandOptions,
 ): Promise<ExitCode> {
   const { after, request } = await requestPreview(ports, cluster, options);
   const { words } = await waitForPreview(ports, after, options.wait);
@@ -66,7 +66,7 @@ export async function startRestorePreview(
   return EXIT_SUCCESS;
 }
 
-export const endRestorePreview = (ports: CliPorts, cluster: string): Promise<ExitCode> =>
+export const endPreview = (ports: CliPorts, cluster: string): Promise<ExitCode> =>
   cancelTask(ports, cluster, 'preview', 'Preview ended. The temporary copy will be deleted.');
 
 export async function waitForPreview(

@@ -4,7 +4,7 @@
  * exposes arguments and environment variables.
  */
 import { PassThrough, Writable } from 'node:stream';
-import { POSTGRES_PORT, RESTORE_PREVIEW_PORT, serviceName } from '../../core/base/names';
+import { POSTGRES_PORT, PREVIEW_PORT, serviceName } from '../../core/base/names';
 import { methodOf, parseHbaLine, type HbaLine } from '../../core/databases/access/hba-line';
 import { type ScratchRestoreTask } from '../../core/model/types/restore';
 import { type Spec } from '../../core/model/spec/spec';
@@ -148,7 +148,7 @@ export function buildLibpqEnvironment(
   ];
 }
 
-/** Returns the libpq environment variables for connecting to a restore preview. */
+/** Returns the libpq environment variables for connecting to a preview. */
 export function buildPreviewLibpqEnvironment(
   { cluster, postgres }: Spec,
   rehearsal: ScratchRestoreTask | null,
@@ -159,7 +159,7 @@ export function buildPreviewLibpqEnvironment(
   }
   return [
     `PGHOST=${serviceName(cluster, rehearsal.begun.server)}`,
-    `PGPORT=${RESTORE_PREVIEW_PORT}`,
+    `PGPORT=${PREVIEW_PORT}`,
     `PGDATABASE=${postgres.database}`,
     // Use a long timeout: there is no other host to try, and a preview runs at low priority.
     'PGCONNECT_TIMEOUT=30',

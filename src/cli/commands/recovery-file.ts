@@ -120,7 +120,7 @@ async function runExtract(
   );
   if (fromOffSite && !siteIsLost) {
     output.note(
-      'These files are for a rehearsal: the clusters will run no subscriptions or scheduled jobs, and upload nothing. If the original clusters are permanently gone, use --site-is-lost instead.',
+      'These files are for a test: the clusters will run no subscriptions or scheduled jobs, and upload nothing. If the original clusters are permanently gone, use --site-is-lost instead.',
     );
   }
   return EXIT_SUCCESS;

@@ -26,16 +26,12 @@ import { assertHasPrimary, submitRequest } from '../submit-request';
 import { parseRecoveryTargetOptions } from '../restore-target';
 import { describeOmittedLosses } from '../text/data-loss-text';
 import { addOperationInProgressHint, waitForCluster, type BlockingProblem } from '../wait';
-import {
-  endRestorePreview,
-  startRestorePreview,
-  type RestorePreviewCommandOptions,
-} from './preview';
+import { endPreview, startPreview, type PreviewCommandOptions } from './preview';
 import { findCancellation } from '../../core/reconcile/transitions/cancellation';
 import { describeIncompleteImport } from '../../core/model/import-task';
 import { buildInspectCommand } from '../../core/reconcile/transitions/inherited-passwords';
 
-export interface RestoreOptions extends RestorePreviewCommandOptions {
+export interface RestoreOptions extends PreviewCommandOptions {
   readonly accept?: boolean;
   readonly undo?: boolean;
   readonly yes?: boolean;
@@ -52,8 +48,8 @@ export async function restore(
   if (options.accept === true && options.undo === true) {
     throw createCommandError('TargetInvalid', '--accept and --undo cannot be used together.');
   }
-  if (options.endPreview === true) return await endRestorePreview(ports, cluster);
-  if (options.preview === true) return await startRestorePreview(ports, cluster, options);
+  if (options.endPreview === true) return await endPreview(ports, cluster);
+  if (options.preview === true) return await startPreview(ports, cluster, options);
   if (options.accept === true) return await accept(ports, cluster, options);
   if (options.undo === true) return await undo(ports, cluster, options);
   return await startRestore(ports, cluster, options);

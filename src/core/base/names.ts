@@ -42,8 +42,8 @@ export const PEER_PORT = 7702;
 /** PostgreSQL's port inside every instance's container. */
 export const POSTGRES_PORT = 5432;
 
-/** Port of a restore preview, inside the container of the server that hosts it. */
-export const RESTORE_PREVIEW_PORT = 5433;
+/** Port of a preview, inside the container of the server that hosts it. */
+export const PREVIEW_PORT = 5433;
 
 /** Where the operator listens for the CLI, inside its container. */
 export const OPERATOR_SOCKET = '/run/pgswarm/operator.sock';

@@ -104,7 +104,7 @@ export async function copyDatabase(
 }
 
 /** Restores only the definitions, so that a problem with them appears before any rows are read. */
-export async function rehearseSchema(
+export async function checkSchemaRestore(
   context: CopyContext,
   database: InspectedDatabase,
 ): Promise<void> {

@@ -44,7 +44,7 @@ import { type ImportTarget, type InspectedSource } from '../../core/migration/im
 import { type ImportSpec } from '../../core/model/types/import';
 import { quoteSqlIdentifier } from '../../core/databases/declared';
 import { requireDiskSpace } from '../backup/disk-space';
-import { copyDatabase, rehearseSchema, type CopyContext } from './copy-database';
+import { copyDatabase, checkSchemaRestore, type CopyContext } from './copy-database';
 import { IMPORT_MANIFEST, type FollowedSource } from '../../adapters/stored/import-manifest';
 import { type SourceAccess } from './source-access';
 import { findSourceChanges, type CopiedSnapshot } from './source-changes';
@@ -88,7 +88,7 @@ export async function copySource(options: CopySourceOptions): Promise<void> {
         },
       };
       for (const database of source.databases) {
-        await rehearseSchema(context, database);
+        await checkSchemaRestore(context, database);
         await inTarget(async (admin) => {
           await admin.query(`drop database ${quoteSqlIdentifier(database.name)} with (force)`);
           await admin.query(buildCreateDatabaseStatement(database, chooseLocale(source, spec)));

@@ -45,7 +45,7 @@ import { type SourceDatabase } from '../../core/migration/import/source';
 import { type SourceAddress } from '../../core/migration/import/source-address';
 import { type CutoverTask } from '../../core/model/types/import';
 import { type Lsn } from '../../core/postgres/lsn';
-import { finishLateCopy, rehearseLateCopy, type LateCopy } from './late-copy';
+import { finishLateCopy, prepareLateCopy, type LateCopy } from './late-copy';
 import { type CopiedDatabase, type FollowedSource } from '../../adapters/stored/import-manifest';
 import { type StagingAddress } from './staging-server';
 import { catchUp, compareFollowedTable } from './verify-following';
@@ -101,7 +101,7 @@ export async function prepareCutover(
   for (const database of databases) {
     const { source } = database;
     onProgress(`copying what cannot be followed in database ${database.database}`);
-    await rehearseLateCopy(database);
+    await prepareLateCopy(database);
     onProgress(`refreshing the materialized views in database ${database.database}`);
     await refreshViews(database, true);
     assertUnchanged(database, await readFingerprint(source, database.excluded));
@@ -176,7 +176,7 @@ export async function measureLateCopy(
   timeoutMs: number,
 ): Promise<number> {
   const beganAtMs = performance.now();
-  await Promise.all(databases.map(rehearseLateCopy));
+  await Promise.all(databases.map(prepareLateCopy));
   const elapsedMs = performance.now() - beganAtMs;
   if (elapsedMs < timeoutMs) return elapsedMs;
   const message = `copying what cannot be followed takes about ${Math.ceil(elapsedMs / 1000)} s, so the source was not closed. Raise --timeout to accept that pause`;

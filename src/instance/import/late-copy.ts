@@ -25,7 +25,7 @@ export interface LateCopy {
 }
 
 /** Copies what has changed so far, so that less remains for the final pass. */
-export async function rehearseLateCopy(late: LateCopy): Promise<void> {
+export async function prepareLateCopy(late: LateCopy): Promise<void> {
   for (const table of late.unfollowed) await syncTable(late, table, false);
   await syncLargeObjects(late.source, late.target);
 }

@@ -250,9 +250,9 @@ describe('the recovery file', function () {
       primary: null,
       requiredSecrets: [],
     };
-    const rehearsal = buildRecoveryClusterFile(saved, 'off-site')?.spec;
-    expect(rehearsal).not.to.have.property('subscriptions');
-    expect(rehearsal?.bootstrap).to.have.all.keys('restore');
+    const testCopy = buildRecoveryClusterFile(saved, 'off-site')?.spec;
+    expect(testCopy).not.to.have.property('subscriptions');
+    expect(testCopy?.bootstrap).to.have.all.keys('restore');
     const lost = { lostAt: '2026-11-21T17:14:59Z' };
     const successor = buildRecoveryClusterFile(saved, lost)?.spec;
     expect(successor?.subscriptions).to.deep.equal(file.spec.subscriptions);

@@ -85,9 +85,9 @@ export function buildRecoveryClusterFile(
   if (spec.archive?.remote === undefined) return null;
   const restore = { remote: true, from: name, target: { latest: true } } as const;
   if (source === 'off-site') {
-    // No edit of a rehearsal's `bootstrap` may hand it the slots of the running original.
-    const { subscriptions: _, ...rehearsal } = spec;
-    return { ...document, spec: { ...rehearsal, bootstrap: { restore } } };
+    // No edit of a test cluster's `bootstrap` may hand it the slots of the running original.
+    const { subscriptions: _, ...unsubscribed } = spec;
+    return { ...document, spec: { ...unsubscribed, bootstrap: { restore } } };
   }
   const bootstrap = {
     replacesOriginal: !identity.isHeldCopy,

@@ -70,7 +70,7 @@ export interface Assignment {
   /** A backup to take. It is taken only once, even if several assignments include it. */
   readonly backup: BackupInstruction | null;
   /**
-   * A restore drill or restore preview to run once. A preview's restored data is kept for as long
+   * A restore drill or preview to run once. A preview's restored data is kept for as long
    * as the assignment includes the preview.
    */
   readonly scratchRestore: ScratchRestoreInstruction | null;

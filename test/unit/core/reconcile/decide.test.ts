@@ -249,7 +249,7 @@ const STOPPING: ObservedTask = {
 };
 
 /** Builds a drill or preview that, by default, started ten minutes ago. */
-const rehearsing = (
+const withScratchRestore = (
   kind: 'drill' | 'preview',
   at = '2026-01-01T00:00:00.000Z',
 ): ScratchRestoreTask => ({
@@ -1229,7 +1229,7 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'a drill is running',
-    situation: withReport(withState(pair, { scratchRestore: rehearsing('drill') }), 'pg2', {
+    situation: withReport(withState(pair, { scratchRestore: withScratchRestore('drill') }), 'pg2', {
       scratchRestore: { id: 'r1', state: 'running', words: 'unpacking b1', outcome: null },
     }),
     rule: 'rehearsal-waits',
@@ -1237,7 +1237,7 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'a drill succeeded',
-    situation: withReport(withState(pair, { scratchRestore: rehearsing('drill') }), 'pg2', {
+    situation: withReport(withState(pair, { scratchRestore: withScratchRestore('drill') }), 'pg2', {
       scratchRestore: { id: 'r1', state: 'ended', words: '', outcome: OUTCOME },
     }),
     rule: 'rehearsal-end',
@@ -1245,7 +1245,7 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'a report about an earlier drill is ignored',
-    situation: withReport(withState(pair, { scratchRestore: rehearsing('drill') }), 'pg2', {
+    situation: withReport(withState(pair, { scratchRestore: withScratchRestore('drill') }), 'pg2', {
       scratchRestore: { id: 'r0', state: 'ended', words: '', outcome: OUTCOME },
     }),
     rule: 'rehearsal-waits',
@@ -1253,7 +1253,7 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'a drill was cancelled for higher-priority work',
-    situation: withReport(withState(pair, { scratchRestore: rehearsing('drill') }), 'pg2', {
+    situation: withReport(withState(pair, { scratchRestore: withScratchRestore('drill') }), 'pg2', {
       scratchRestore: {
         id: 'r1',
         state: 'given up',
@@ -1267,16 +1267,22 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'a preview is ready',
-    situation: withReport(withState(pair, { scratchRestore: rehearsing('preview') }), 'pg2', {
-      scratchRestore: { id: 'r1', state: 'ready', words: 'restored', outcome: OUTCOME },
-    }),
+    situation: withReport(
+      withState(pair, { scratchRestore: withScratchRestore('preview') }),
+      'pg2',
+      {
+        scratchRestore: { id: 'r1', state: 'ready', words: 'restored', outcome: OUTCOME },
+      },
+    ),
     rule: 'rehearsal-waits',
     because: /a preview of the end of the WAL on pg2: restored/,
   },
   {
     name: 'a preview expires after two hours',
     situation: withReport(
-      withState(pair, { scratchRestore: rehearsing('preview', '2025-12-31T22:00:00.000Z') }),
+      withState(pair, {
+        scratchRestore: withScratchRestore('preview', '2025-12-31T22:00:00.000Z'),
+      }),
       'pg2',
       { scratchRestore: { id: 'r1', state: 'ready', words: 'restored', outcome: OUTCOME } },
     ),
@@ -1286,7 +1292,9 @@ const CASES: readonly Case[] = [
   {
     name: "restore time does not count toward a preview's lifetime",
     situation: withReport(
-      withState(pair, { scratchRestore: rehearsing('preview', '2025-12-31T20:00:00.000Z') }),
+      withState(pair, {
+        scratchRestore: withScratchRestore('preview', '2025-12-31T20:00:00.000Z'),
+      }),
       'pg2',
       {
         scratchRestore: {
@@ -1304,7 +1312,9 @@ const CASES: readonly Case[] = [
   {
     name: 'a preview does not expire while it is being restored',
     situation: withReport(
-      withState(pair, { scratchRestore: rehearsing('preview', '2025-12-31T20:00:00.000Z') }),
+      withState(pair, {
+        scratchRestore: withScratchRestore('preview', '2025-12-31T20:00:00.000Z'),
+      }),
       'pg2',
       { scratchRestore: { id: 'r1', state: 'running', words: 'unpacking b1', outcome: null } },
     ),
@@ -1314,7 +1324,7 @@ const CASES: readonly Case[] = [
   {
     name: 'a preview does not expire before a new operator leader receives a report',
     situation: withState(pair, {
-      scratchRestore: rehearsing('preview', '2025-12-31T20:00:00.000Z'),
+      scratchRestore: withScratchRestore('preview', '2025-12-31T20:00:00.000Z'),
     }),
     rule: 'rehearsal-waits',
     because: /not started yet/,
