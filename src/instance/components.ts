@@ -21,6 +21,8 @@ import { type WorkerSupervisor } from './workers/supervisor';
 import { type DiskHealthMonitor } from './volume/disk-health-monitor';
 import { isTimelineForkRequested } from './outdated-state/timeline-fork';
 import { type OffSiteRecall } from './off-site/recall';
+import { findWalEndToArchive } from './archive/archive-workers';
+import { type LocalState } from './local-state';
 
 export interface BackgroundComponents {
   readonly supervisor: WorkerSupervisor;
@@ -41,7 +43,8 @@ export interface BackgroundComponents {
   /** The workers that check PostgreSQL as a client would. */
   readonly probes: readonly InstanceComponent[];
   readonly certificate: ServerCertificate;
-  readonly postgres: Pick<LocalPostgres, 'details'>;
+  readonly postgres: LocalPostgres;
+  readonly state: LocalState;
   /** The shared storage monitor. Absent if the server uses node-local storage. */
   readonly shared?: SharedStorageMonitor;
 }
@@ -92,13 +95,13 @@ export const createInstanceComponents = (
     components.upgrades,
     ...components.probes,
     {
-      report: () => ({ archive: archive.report() }),
+      report: () => ({ archive: archive.monitor.report(findWalEndToArchive(components)) }),
       follow: ({ assignment, archivePauseMs, postgres }) => {
-        archive.setPeers(assignment.others);
+        archive.peers.setPeers(assignment.others);
         archive.pause(archivePauseMs);
         archive.manualPromotions.isAssignedPrimary = assignment.task.kind === 'primary';
         // A server that is chosen as primary after a rollback must replay only its own WAL.
-        archive.limitTimeline(
+        archive.histories.limitTimeline(
           isTimelineForkRequested(assignment) ? 0 : (assignment.primaryTimeline ?? null),
         );
         deferArchiveWork(archive, assignment, postgres);
@@ -142,9 +145,12 @@ function deferArchiveWork(
   // Servers that take part in a role change detect it from their shorter report interval. Other
   // standbys are notified through `isRoleChanging`.
   const isChanging = reportEveryMs < HEARTBEAT_INTERVAL_MS || isRoleChangeAnnounced;
-  archive.deferBackgroundWork(isChanging ? (rollCall === null ? 'preparing' : 'changing') : null);
-  if (!isRoleChangeAnnounced) archive.resumeWalRestore();
+  // Archiving must not compete with PostgreSQL for CPU time during a role change.
+  archive.current?.archiver.deferBackgroundWork(
+    isChanging ? (rollCall === null ? 'preparing' : 'changing') : null,
+  );
+  if (!isRoleChangeAnnounced) archive.server.resumeWalRestore();
   else if (rollCall !== null && postgres.state === 'standby' && isStreaming(postgres)) {
-    archive.suspendWalRestore();
+    archive.server.suspendWalRestore();
   }
 }

@@ -16,6 +16,8 @@ import { closeArchives, openArchives, type Dependencies } from './wiring/archive
 import { startUp, type BaseDependencies } from './wiring/dependencies';
 import { assembleRuntime } from './wiring/runtime';
 import { streamDump } from './backup/streamed-dump';
+import { archiveAtShutdown } from './archive/last-wal';
+import { serveArchive } from './archive/peer-service';
 
 /** Runs until SIGTERM or SIGINT, waits for PostgreSQL to stop, and returns the exit code. */
 export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number> {
@@ -52,7 +54,7 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
     await startHealthServer(environment.httpPort, () => instance.health(), metrics.exposition, log),
   ];
   await runUntilShutdown(instance, base);
-  await dependencies.archive.finish();
+  await archiveAtShutdown(dependencies.archive);
   for (const each of servers) {
     each.closeAllConnections();
     each.close();
@@ -101,7 +103,7 @@ function servePeers(
       log,
     ),
     openUpgradeBundle: (id) => openBundle(environment.dataVolume, id),
-    archive,
+    archive: serveArchive(archive),
     backups,
     endpoints,
     log,

@@ -180,7 +180,7 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
         task.reservedTimeline ?? 0,
       );
     }
-    await archive.whilePromoting(
+    await archive.server.whilePromoting(
       async () => await summaries.whilePromoting(async () => await postgres.promote()),
     );
     await writeRecoveryConfig(dataDirectory(environment.dataVolume), { isPrimary: true });

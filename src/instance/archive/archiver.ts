@@ -32,8 +32,6 @@ export interface ArchiverOptions {
   readonly log: Pick<Log, 'info' | 'warn' | 'error'>;
   /** The recorder for archive metrics. If absent, no metrics are recorded. */
   readonly meter?: ArchiveMetricsRecorder | undefined;
-  /** Called whenever `state` may have changed. */
-  readonly onChange: () => void;
 }
 
 export interface ArchivingFailure {
@@ -183,7 +181,6 @@ export class Archiver {
       this.#options.log.warn('WAL archiving paused', { seconds: Math.round(boundedMs / 1000) });
     }
     this.#pausedUntilMs = performance.now() + boundedMs;
-    this.#options.onChange();
     return boundedMs;
   }
 
@@ -191,7 +188,6 @@ export class Archiver {
     if (this.state.pausedForMs === null) return;
     this.#pausedUntilMs = -Infinity;
     this.#options.log.info('WAL archiving resumed');
-    this.#options.onChange();
   }
 
   /**
@@ -310,7 +306,7 @@ export class Archiver {
   }
 
   #recordArchived(file: WalFile): void {
-    const { log, onChange, segmentBytes } = this.#options;
+    const { log, segmentBytes } = this.#options;
     const name = formatWalFileName(file);
     this.#acknowledged.add(name);
     const [oldest] = this.#acknowledged;
@@ -322,7 +318,6 @@ export class Archiver {
     this.#lastArchived = { file: name, atMs: Date.now() };
     if (file.kind === 'segment') this.#archivedBytes += segmentBytes;
     if (this.#waiting !== null) this.#recordBacklog(Math.max(0, this.#waiting - 1));
-    onChange();
   }
 
   #recordBacklog(waiting: number): void {
@@ -333,13 +328,12 @@ export class Archiver {
 
   /** Records an archiving failure. Repeated failures are logged only if the reason changes. */
   #recordFailure(file: string, error: unknown): void {
-    const { log, onChange } = this.#options;
+    const { log } = this.#options;
     const reason = error instanceof OperatingError ? error.code : 'ArchiveFailed';
     const before = this.#failure;
     const sinceMs = before?.sinceMs ?? Date.now();
     this.#failure = { file, reason, message: errorMessage(error), sinceMs };
     if (before?.reason === reason) return;
     log.error('WAL archiving failed', { ...this.#failure });
-    onChange();
   }
 }

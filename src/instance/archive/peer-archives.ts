@@ -9,6 +9,7 @@ import { type Log } from '../../adapters/log';
 import {
   containsSegment,
   createSegmentInventory,
+  mergeSegmentInventories,
   subtractSegmentInventory,
 } from '../../core/backups/archive/inventory';
 import { parseStoredWalFileName } from '../../core/backups/archive/stored-files';
@@ -22,6 +23,7 @@ import { errorMessage, OperatingError } from '../../core/base/errors';
 import { type ArchivedWalInventory } from '../../core/model/protocol';
 import { extractWalFile } from './extract';
 import { type PeerFetchResult } from './restorer';
+import { type SegmentInventory } from '../../core/model/types/archive';
 
 /** Identifies the PostgreSQL database system whose WAL is archived. */
 export interface DatabaseSystemIdentity {
@@ -104,6 +106,11 @@ export class PeerArchives {
 
   get hasPeers(): boolean {
     return this.#names.length > 0;
+  }
+
+  /** Returns the segments that are in a peer's archive or in one of `own`. */
+  mergeInventories(...own: readonly SegmentInventory[]): SegmentInventory {
+    return mergeSegmentInventories(...own, ...this.walInventories.map(({ ranges }) => ranges));
   }
 
   get walInventories(): readonly ArchivedWalInventory[] {

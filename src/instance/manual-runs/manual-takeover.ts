@@ -17,7 +17,11 @@ import { findUnreadableWal } from '../../adapters/postgres/readable-wal';
 import { resetWal } from '../../adapters/postgres/reset-wal';
 import { recoverInSingleUserMode } from '../../adapters/postgres/rewind';
 import { parseWalFileName } from '../../core/backups/archive/wal-files';
-import { parseTimelineHistory, timelineHistoryFileName } from '../../core/postgres/timelines';
+import {
+  newestTimelineHistory,
+  parseTimelineHistory,
+  timelineHistoryFileName,
+} from '../../core/postgres/timelines';
 import { OperatingError } from '../../core/base/errors';
 import { along, positionAt } from '../../core/postgres/position';
 import { type AssignedTask } from '../../core/model/protocol';
@@ -55,7 +59,8 @@ export async function takeOverManualRun(
   try {
     await shutDownCleanly(context, own);
     await openArchive(context);
-    const lastUsed = Math.max(reservedTimeline, forkAbove, archive.newestTimeline);
+    const newest = newestTimelineHistory(archive.histories.all);
+    const lastUsed = Math.max(reservedTimeline, forkAbove, newest.timeline);
     // An interrupted attempt may already have moved the server to its timeline.
     const timeline = Math.max(lastUsed + 1, control.timeline);
     await writeFileDurably(

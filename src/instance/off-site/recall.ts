@@ -32,10 +32,11 @@ import { isBackupCorrupt } from '../../core/backups/damage';
 import { newestTimelineHistory } from '../../core/postgres/timelines';
 import { filterSegmentsByTimelineHistory } from '../../core/backups/archive/lineage-segments';
 import { listPartialSegments, padPartialSegment } from '../archive/open-segment';
+import { putUnfinished } from '../archive/last-wal';
 
 export interface OffSiteRecallOptions extends Omit<OffSiteRepositoryOptions, 'spec'> {
   readonly cluster: string;
-  readonly archive: Pick<Archive, 'stored' | 'put' | 'lacksWal' | 'putUnfinished' | 'contents'>;
+  readonly archive: Archive;
   readonly catalogue: () => Promise<BackupCatalogue>;
   readonly log: Log;
 }
@@ -291,6 +292,6 @@ export class RecalledFiles {
     for (const each of iterateSegments(source.inventory)) {
       if (each.timeline <= timeline) await move(segmentFile(each, segmentBytes));
     }
-    if (extendsTimeline !== undefined) await this.#options.archive.putUnfinished(null, source);
+    if (extendsTimeline !== undefined) await putUnfinished(this.#options.archive, null, source);
   }
 }

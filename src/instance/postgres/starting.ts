@@ -42,6 +42,7 @@ import {
 import { configureUpstream } from './upstream';
 import { dataDirectory, spoolDirectoryPath } from '../volume/volume';
 import { renderSynchronousStandbyNames } from '../../core/model/sync-sets';
+import { refillStandbyWal } from '../archive/last-wal';
 
 /** How often to check whether a starting standby is stuck before reaching a consistent state. */
 const STUCK_POLL_MS = 200;
@@ -110,7 +111,7 @@ export async function startStandby(
   // The check needs the archive's timeline histories if the upstream is unreachable.
   if (isAligned !== true) {
     await openArchive(context);
-    await context.archive.refillEmptiedWal();
+    await refillStandbyWal(context.archive);
   }
   if (isAligned !== true && !(await clearStaleWalBeforeStandbyStart(context, upstream, signal))) {
     return;
@@ -175,7 +176,7 @@ export async function startPostgres(
   const { environment, postgres, archive, state } = context;
   await context.diskSpace.beforeStart();
   await openArchive(context);
-  archive.withhold(false);
+  archive.server.withhold(false);
   const directory = dataDirectory(environment.dataVolume);
   const isStandby = await hasStandbySignal(directory);
   const isPrimary = options.isClientAccessDisabled !== true && !isStandby;

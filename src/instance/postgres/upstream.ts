@@ -38,7 +38,7 @@ export async function configureUpstream(
   await writeUpstreamConfig(dataDirectory(environment.dataVolume), upstream, machine, {
     copiesSlots,
   });
-  archive.withhold(false);
+  archive.server.withhold(false);
   state.run.set({ isDetached: false });
   state.set({ upstream });
 }
@@ -79,7 +79,7 @@ export async function detachFromUpstream(
   signal: AbortSignal,
 ): Promise<void> {
   await rm(streamingPassfilePath(machine), { force: true });
-  archive.withhold(true);
+  archive.server.withhold(true);
   state.set({ upstream: null });
   const copiesSlots = mayCopySlots(state, machine);
   const directory = dataDirectory(environment.dataVolume);

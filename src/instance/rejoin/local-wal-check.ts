@@ -52,7 +52,7 @@ export async function clearStaleWalBeforeStandbyStart(
 ): Promise<boolean> {
   const { environment, log, postgres, secrets, state, walConsistency } = context;
   const { report } = postgres;
-  context.archive.followHistory(null);
+  context.archive.histories.follow(null);
   if (report.state !== 'stopped' || report.control === null) return true;
   const { systemIdentifier } = report.control;
   const directory = dataDirectory(environment.dataVolume);
@@ -66,7 +66,7 @@ export async function clearStaleWalBeforeStandbyStart(
   signal.throwIfAborted();
   const lineage =
     upstreamContext instanceof Error ? findRecordedLineage(context) : upstreamContext.timelineInfo;
-  context.archive.followHistory(lineage);
+  context.archive.histories.follow(lineage);
   if (lineage !== null) await discardAbandonedWal(context, lineage, signal);
   if (upstreamContext instanceof Error) {
     const task = state.values.assignment?.task;

@@ -92,7 +92,7 @@ export async function rewindToUpstream(
     const locations = await listUpstreamTablespaces(upstream, secrets.replication);
     await createTablespaceDirectories(directory, locations);
     await openArchive(context);
-    context.archive.withhold(false);
+    context.archive.server.withhold(false);
     signal.throwIfAborted();
     await rewindMarked(context, upstream, {
       because,

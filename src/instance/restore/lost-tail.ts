@@ -53,19 +53,19 @@ const PEER_POLL_MS = 500;
 
 /** Waits for the archives of the other servers, and returns a warning that names the missing ones. */
 export async function awaitPeerArchives(
-  archive: Pick<Archive, 'contents' | 'unlistedPeers'>,
+  archive: Pick<Archive, 'contents' | 'peers'>,
   backups: Pick<BackupManager, 'hasPolicy'>,
   signal: AbortSignal,
 ): Promise<string> {
   const deadlineMs = performance.now() + PEER_WAIT_MS;
   while (
-    (archive.unlistedPeers.length > 0 || !backups.hasPolicy) &&
+    (archive.peers.unlisted.length > 0 || !backups.hasPolicy) &&
     performance.now() < deadlineMs
   ) {
     await sleep(PEER_POLL_MS, undefined, { signal });
     await archive.contents();
   }
-  const names = archive.unlistedPeers.join(', ');
+  const names = archive.peers.unlisted.join(', ');
   return names === ''
     ? LOST_TAIL_CAVEAT
     : `${LOST_TAIL_CAVEAT}. The archives of these servers may have them, but could not be read: ${names}`;

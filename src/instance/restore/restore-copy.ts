@@ -59,6 +59,7 @@ import { type RestorePlan } from './plan';
 import { completeTimelineHistory } from './timeline-history';
 import { withWalReader } from './wal-records';
 import { RESTORE_JOURNAL } from '../../adapters/stored/restore-journal';
+import { putUnfinished, putUnmarked } from '../archive/last-wal';
 
 const RECOVERY_POLL_MS = 100;
 
@@ -348,7 +349,7 @@ export async function archiveRemainingWal({
 }: ActionDependencies<'archive' | 'environment' | 'postgres'>): Promise<void> {
   if (await archive.isWalUnusable()) {
     // The archives of the other servers can still have the last commits.
-    await archive.putUnfinished(null);
+    await putUnfinished(archive, null);
     return;
   }
   const failTo =
@@ -359,7 +360,7 @@ export async function archiveRemainingWal({
         'Repair the archive volume, or undo the operation';
       throw new OperatingError('transient', 'ArchiveFailed', message);
     };
-  await archive.putUnmarked().catch(failTo('earlier WAL segments'));
+  await putUnmarked(archive).catch(failTo('earlier WAL segments'));
   for (const { name, path } of await listUnarchivedWal(dataDirectory(environment.dataVolume))) {
     const file = parseWalFileName(name);
     if (file !== null) await archive.put(file, path).catch(failTo(name));
@@ -367,7 +368,8 @@ export async function archiveRemainingWal({
   // A clean shutdown completes the segment that has the last commit.
   const control = report.state === 'stopped' ? report.control : null;
   if (control?.clusterState === 'shut down') return;
-  await archive.putUnfinished(
+  await putUnfinished(
+    archive,
     control && { timeline: control.timeline, lsn: control.checkpointLsn },
   );
 }

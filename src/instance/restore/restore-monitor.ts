@@ -61,7 +61,7 @@ export interface RestoreMonitorOptions extends RestorePreparationOptions {
   readonly log: Log;
   readonly archive: Pick<
     Archive,
-    'contents' | 'fetchForRestore' | 'damaged' | 'database' | 'unlistedPeers' | 'isWalUnusable'
+    'contents' | 'fetchForRestore' | 'damaged' | 'database' | 'peers' | 'isWalUnusable'
   >;
   /** A scratch directory for WAL segments fetched while searching for the recovery target. */
   readonly scratch: string;

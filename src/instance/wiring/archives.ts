@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { readControlDataWithEndLsn } from '../../adapters/postgres/control-data';
 import { openOffSiteRepository } from '../../adapters/stores/off-site-repository';
 import { selectVerifiedBackups } from '../../core/backups/archive/backups';
-import { getReportedWalEndPosition } from '../../core/backups/archive/archive-lag';
 import { type Upstream } from '../../core/postgres/replication-types';
 import { Archive } from '../archive/archive';
 import { BackupManager } from '../backup/backups';
@@ -19,6 +18,7 @@ import { dataDirectory, hasRewindMarker, spoolDirectoryPath } from '../volume/vo
 import { prepareForRestore } from '../postgres/starting';
 import { OffSiteRecall } from '../off-site/recall';
 import { type BaseDependencies } from './dependencies';
+import { findWalEndToArchive, startArchiveWorkers } from '../archive/archive-workers';
 
 export interface Archives {
   readonly archive: Archive;
@@ -54,7 +54,7 @@ export async function openArchives({
     meter: metrics,
     log,
   });
-  await archive.listen();
+  await archive.server.listen();
   const { cluster, secretsDirectory, remoteVolume } = environment;
   const offSite = { cluster, secretsDirectory, volume: remoteVolume };
   const recall = new OffSiteRecall({
@@ -103,7 +103,7 @@ export async function openArchives({
 }
 
 export async function closeArchives(archives: Archives): Promise<void> {
-  archives.archive.close();
+  archives.archive.server.close();
   archives.backups.close();
   archives.remote.close();
   await archives.scratchRestores.close();
@@ -119,11 +119,7 @@ export function connectArchives(
   const { environment, keys, archive, backups, recall, scratchRestores, supervisor, log } =
     dependencies;
   const restored = (): string | null => state.values.markers.restored;
-  // After a restore, do not copy the current WAL segment until the restored data is accepted,
-  // because the new WAL may still be discarded.
-  archive.startWorkers(supervisor, () =>
-    restored() === null ? getReportedWalEndPosition(postgres.report) : null,
-  );
+  startArchiveWorkers(archive, supervisor, () => findWalEndToArchive({ postgres, state }));
   const unreachedRestoreId = (): string | null => state.values.unreachedRestoreId;
   const upstream = (): Upstream | null => state.values.upstream;
   const password = (): string => keys.replication;

@@ -80,7 +80,7 @@ export function wirePostgres(
   const diskSpace = new DiskSpaceMonitor({
     volume: environment.dataVolume,
     postgres,
-    walPilingUp: () => archive.walBacklogGrowthRate,
+    walPilingUp: () => archive.monitor.walBacklogGrowthRate,
     log,
     onChange,
   });
@@ -108,7 +108,7 @@ function createPostgres(
     binDirectory,
     address: machine,
     startTimeoutMs,
-    shippedLsn: () => archive.shippedLsn,
+    shippedLsn: () => archive.server.shippedLsn,
     segmentBytes: () => archive.database?.segmentBytes ?? null,
     provision: () => state.provision,
     meter: metrics,
@@ -124,7 +124,7 @@ function createPostgres(
       await endpoints.drainAndRun(stop, task?.kind === 'stop' ? task.drainMs : undefined);
     },
     onChange: () => {
-      archive.stopping(postgres.report.state === 'stopping');
+      archive.server.stopping(postgres.report.state === 'stopping');
       endpoints.changed();
       onChange();
     },

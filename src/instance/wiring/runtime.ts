@@ -82,6 +82,7 @@ export function assembleRuntime(
       ...dependencies,
       ...monitored,
       ...createSharedStorageMonitor(dependencies, onChange),
+      state,
       restoreMonitor,
       importer,
       probes,

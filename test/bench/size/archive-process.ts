@@ -26,6 +26,7 @@ import {
 } from '../../../src/instance/off-site/off-site-uploader';
 import { RetentionEnforcer } from '../../../src/instance/retention/retention';
 import { WorkerSupervisor } from '../../../src/instance/workers/supervisor';
+import { startArchiveWorkers } from '../../../src/instance/archive/archive-workers';
 
 export interface ArchiveScenario {
   readonly systemIdentifier: string;
@@ -152,7 +153,7 @@ function heartbeat(): OffSiteReport | undefined {
     postgres: { state: 'unknown' },
   });
   retention.setContext(retentionContext);
-  archive.report();
+  archive.monitor.report(null);
   return uploader.report().remote;
 }
 
@@ -189,13 +190,13 @@ async function addSegments(): Promise<number> {
 
 async function main(): Promise<ArchiveMeasurement> {
   const delays = monitorEventLoopDelay({ resolution: 10 });
-  await archive.listen();
+  await archive.server.listen();
   delays.enable();
   archive.compression = 'none';
   archive.use({ systemIdentifier, segmentBytes });
-  archive.setPeers(['pg2']);
+  archive.peers.setPeers(['pg2']);
   await archive.prepare();
-  archive.startWorkers(supervisor, () => null);
+  startArchiveWorkers(archive, supervisor, () => null);
   heartbeat();
   const catalogue = {
     ...{ systemIdentifier, inUse: [], ids: () => Promise.resolve([]) },

@@ -28,7 +28,6 @@ const archiver = new Archiver({
   },
   ...{ walDirectory: options.walDirectory, segmentBytes },
   log: createLogger({ silent: true }),
-  onChange: () => undefined,
 });
 const restorer = new WalRestorer({
   store,

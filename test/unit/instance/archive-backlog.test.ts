@@ -7,6 +7,7 @@ import { createLogger } from 'winston';
 import { Archive } from '../../../src/instance/archive/archive';
 import { WorkerSupervisor } from '../../../src/instance/workers/supervisor';
 import { eventually } from '../../support/eventually';
+import { startArchiveWorkers } from '../../../src/instance/archive/archive-workers';
 
 describe('the archiving backlog', () => {
   const log = createLogger({ silent: true });
@@ -23,7 +24,7 @@ describe('the archiving backlog', () => {
     rmSync(root, { recursive: true, force: true });
   });
 
-  async function reportAfterFailedMaintenance(): Promise<ReturnType<Archive['report']>> {
+  async function reportAfterFailedMaintenance(): Promise<ReturnType<Archive['monitor']['report']>> {
     const archive = new Archive({
       volume: join(root, 'volume'),
       socket: join(root, 'wal.sock'),
@@ -35,11 +36,11 @@ describe('the archiving backlog', () => {
     });
     archive.use({ systemIdentifier: '7', segmentBytes: 1024 ** 2 });
     archive.pause(60_000);
-    archive.startWorkers(supervisor, () => null);
+    startArchiveWorkers(archive, supervisor, () => null);
     return await eventually(() => {
       const worker = supervisor.report().find(({ name }) => name === 'archive-maintenance');
       expect(worker?.failure).to.be.an('object');
-      return Promise.resolve(archive.report());
+      return Promise.resolve(archive.monitor.report(null));
     });
   }
 

@@ -21,6 +21,7 @@ import { eventually } from '../../support/eventually';
 import { archive as ranges } from '../core/backups/archive-world';
 import { buildWal } from '../../support/wal-segments';
 import { permit } from '../../../src/core/backups/retention/permit';
+import { startArchiveWorkers } from '../../../src/instance/archive/archive-workers';
 
 const DATABASE = { systemIdentifier: '7575', segmentBytes: 1024 ** 2 };
 const LAST = 9;
@@ -57,15 +58,15 @@ describe('archive repair', () => {
       backups: () => [],
       log: createLogger({ silent: true }),
     });
-    await archive.listen();
-    archive.setPeers(['pg2']);
+    await archive.server.listen();
+    archive.peers.setPeers(['pg2']);
     archive.use(DATABASE);
     archive.compression = 'none';
     fetched.splice(0);
   });
 
   afterEach(() => {
-    archive.close();
+    archive.server.close();
     rmSync(root, { recursive: true, force: true });
   });
 
@@ -131,7 +132,7 @@ describe('archive repair', () => {
     async function repairTwice(code: Reason): Promise<string | null> {
       const error = new OperatingError('transient', code, 'pg3 timed out');
       peer.listArchive = (name) => (name === 'pg3' ? Promise.reject(error) : holdingsOf(name));
-      archive.setPeers(['pg3', 'pg2']);
+      archive.peers.setPeers(['pg3', 'pg2']);
       archive.setRetentionCutoffs([]);
       const repair = (): Promise<string | null> =>
         archive.repair(new AbortController().signal).then(() => null, errorMessage);
@@ -157,7 +158,7 @@ describe('archive repair', () => {
     const intact = readFileSync(path);
     truncateSync(path);
     const supervisor = new WorkerSupervisor(createLogger({ silent: true }));
-    archive.startWorkers(supervisor, () => null);
+    startArchiveWorkers(archive, supervisor, () => null);
     await eventually(async () => expect(await isWhole()).to.equal(false)).finally(() =>
       supervisor.stop(),
     );

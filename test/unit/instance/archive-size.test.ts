@@ -20,6 +20,7 @@ import { WalCatalogue } from '../../../src/instance/archive/catalogue';
 import { archive as ranges } from '../core/backups/archive-world';
 import fc from '../../support/properties';
 import { permit } from '../../../src/core/backups/retention/permit';
+import { serveArchive } from '../../../src/instance/archive/peer-service';
 
 const DATABASE = { systemIdentifier: '7575', segmentBytes: 16 * 1024 ** 2 };
 const { segmentBytes } = DATABASE;
@@ -109,7 +110,7 @@ describe('a large archive', () => {
 
   afterEach(() => {
     sinon.restore();
-    archive.close();
+    archive.server.close();
     rmSync(root, { recursive: true, force: true });
   });
 
@@ -117,7 +118,7 @@ describe('a large archive', () => {
     writeFileSync(join(root, 'new'), 'wal');
     await archive.put(storedSegment(1, SEGMENTS).file, join(root, 'new'));
     expect((await archive.retained())?.inventory).to.deep.equal(ranges([1, 0, SEGMENTS]));
-    expect(archive.walInventory()?.ranges).to.deep.equal(ranges([1, 0, SEGMENTS]));
+    expect(serveArchive(archive).walInventory()?.ranges).to.deep.equal(ranges([1, 0, SEGMENTS]));
     expect(visited).to.equal(0);
   });
 
@@ -127,14 +128,16 @@ describe('a large archive', () => {
     expect(await archive.discard((await archive.retained())!, permit([cutoff]), signal)).to.equal(
       below,
     );
-    expect(archive.walInventory()?.ranges).to.deep.equal(ranges([1, below, SEGMENTS - 1]));
+    expect(serveArchive(archive).walInventory()?.ranges).to.deep.equal(
+      ranges([1, below, SEGMENTS - 1]),
+    );
     expect(visited).to.equal(0);
   });
 
   it('starts a repair without listing every missing segment', async () => {
     // No array can hold this many file names.
     peerSegments = ranges([1, 0, 2 ** 33]);
-    archive.setPeers(['pg2']);
+    archive.peers.setPeers(['pg2']);
     archive.setRetentionCutoffs([]);
     const abort = new AbortController();
     const fetched: string[] = [];

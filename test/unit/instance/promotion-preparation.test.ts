@@ -64,12 +64,12 @@ describe('promotion preparation', () => {
         ...{ volume: folder, socket, walDirectory: folder, spoolDirectory: join(folder, 'spool') },
         ...{ peers: {} as never, backups: () => [], log },
       });
-      archive.withhold(true);
-      archive.suspendWalRestore();
+      archive.server.withhold(true);
+      archive.server.suspendWalRestore();
       expect(existsSync(promotionMarkerPath(socket))).to.equal(true);
-      await archive.whilePromoting(promote);
+      await archive.server.whilePromoting(promote);
       expect(existsSync(promotionMarkerPath(socket))).to.equal(false);
-      archive.resumeWalRestore();
+      archive.server.resumeWalRestore();
       rmSync(folder, { recursive: true });
     });
   });

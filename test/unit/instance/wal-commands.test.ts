@@ -89,7 +89,6 @@ describe('archive_command and restore_command', () => {
         walDirectory: place,
         segmentBytes: SEGMENT_BYTES,
         log: { info: say, warn: say, error: say } as never,
-        onChange: () => undefined,
       });
     });
 

@@ -33,6 +33,7 @@ import { MemoryObjects, Uploader } from '../../../support/off-site-uploader';
 import fc from '../../../support/properties';
 import { buildWal, withFlippedByte } from '../../../support/wal-segments';
 import { archive as ranges, backup, position } from './archive-world';
+import { archiveAtShutdown, putUnfinished } from '../../../../src/instance/archive/last-wal';
 
 /** Smaller than PostgreSQL allows, so that many records cross a boundary. */
 const segmentBytes = 16_384;
@@ -106,7 +107,7 @@ describe('damaged WAL', () => {
         },
       },
     });
-    archive.setPeers(Object.keys(peers));
+    archive.peers.setPeers(Object.keys(peers));
     archive.use(DATABASE);
     archive.compression = 'none';
     archive.setRetentionCutoffs([]);
@@ -234,7 +235,7 @@ describe('damaged WAL', () => {
           writeFileSync(join(root, 'archive_status', `${basename(path)}.ready`), '');
         }
         const archive = openArchive(root, {});
-        await archive.finish();
+        await archiveAtShutdown(archive);
         expect((await readArchived(archive)).equals(intact)).to.be.true;
       });
     }
@@ -260,7 +261,7 @@ describe('damaged WAL', () => {
     it('is not archived from a stopped server', async () => {
       write(0, recycled);
       const archive = openArchive(root, {});
-      await archive.putUnfinished(null);
+      await putUnfinished(archive, null);
       expect((await readArchived(archive)).equals(intact)).to.be.true;
     });
 
@@ -377,7 +378,7 @@ describe('damaged WAL', () => {
       store = openStore(root);
       switchWal = sinon.spy(() => Promise.resolve(true));
       const shared = { store, walDirectory: root, segmentBytes };
-      archiver = new Archiver({ ...shared, log, onChange: () => undefined });
+      archiver = new Archiver({ ...shared, log });
       open = new OpenSegmentArchiver({
         ...shared,
         archiver,

@@ -577,7 +577,6 @@ describe('instance manager instrumentation', () => {
       segmentBytes: MEGABYTE,
       meter: metrics,
       log: createLogger({ silent: true }),
-      onChange: () => undefined,
     } as ConstructorParameters<typeof Archiver>[0]);
     await archiver.archive(file, '/nowhere/3');
     isFull = false;
