@@ -1,4 +1,4 @@
-/** The components available to actions. Each action declares those it needs with `ActionDependencies`. */
+/** The components available to actions and workers. Each declares those it needs with `ActionDependencies`. */
 import { type Log } from '../adapters/log';
 import { type ServerEnvironment } from '../core/databases/settings';
 import { type Archive } from './archive/archive';
@@ -18,6 +18,8 @@ import { type PeerClient } from '../adapters/control/peer-client';
 
 export interface ActionContext {
   readonly environment: InstanceEnvironment;
+  /** The data directory. */
+  readonly directory: string;
   readonly secrets: ClusterKeys;
   readonly machine: ServerEnvironment;
   readonly programs: InstalledPrograms;

@@ -5,97 +5,46 @@ import {
   type PostgresReport,
 } from '../core/model/protocol';
 import { type Archive } from './archive/archive';
-import { type ClusterKeys } from './cluster-keys';
-import { type EndpointCoordinator } from './endpoint-coordinator';
-import { type BackupManager } from './backup/backups';
-import { type LocalPostgres } from './postgres/local-postgres';
 import { isStreaming } from './postgres/stream-failures';
 import { type InstanceComponent } from './instance-component';
-import { type OffSiteUploader } from './off-site/off-site-uploader';
-import { type ServerCertificate } from './server-certificate';
-import { type ScratchRestoreRunner } from './restore/scratch-restores';
-import { type RestoreMonitor } from './restore/restore-monitor';
-import { type SharedStorageMonitor } from './shared-storage/shared-storage-monitor';
-import { type DiskSpaceMonitor } from './volume/disk-space-monitor';
-import { type WorkerSupervisor } from './workers/supervisor';
-import { type DiskHealthMonitor } from './volume/disk-health-monitor';
 import { isTimelineForkRequested } from './outdated-state/timeline-fork';
-import { type OffSiteRecall } from './off-site/recall';
 import { findWalEndToArchive } from './archive/archive-workers';
-import { type LocalState } from './local-state';
+import { type MonitoredPostgres } from './wiring/postgres';
 
-export interface BackgroundComponents {
-  readonly supervisor: WorkerSupervisor;
-  readonly keys: ClusterKeys;
-  readonly diskSpace: DiskSpaceMonitor;
-  readonly diskHealth: DiskHealthMonitor;
-  readonly dockerDisk: InstanceComponent;
-  readonly archive: Archive;
-  readonly backups: BackupManager;
-  readonly remote: OffSiteUploader;
-  readonly recall: OffSiteRecall;
-  readonly scratchRestores: ScratchRestoreRunner;
-  readonly restoreMonitor: RestoreMonitor;
-  readonly endpoints: EndpointCoordinator;
-  readonly importer: InstanceComponent;
-  readonly retention: InstanceComponent;
-  readonly upgrades: InstanceComponent;
-  /** The workers that check PostgreSQL as a client would. */
-  readonly probes: readonly InstanceComponent[];
-  readonly certificate: ServerCertificate;
-  readonly postgres: LocalPostgres;
-  readonly state: LocalState;
-  /** The shared storage monitor. Absent if the server uses node-local storage. */
-  readonly shared?: SharedStorageMonitor;
-}
-
-export const createInstanceComponents = (
-  components: BackgroundComponents,
-): readonly InstanceComponent[] => {
-  const {
-    diskSpace,
-    archive,
-    backups,
-    remote,
-    scratchRestores,
-    restoreMonitor,
-    endpoints,
-    certificate,
-  } = components;
+export function createServerComponents(context: MonitoredPostgres): readonly InstanceComponent[] {
+  const { postgres, secrets, certificate, supervisor, endpoints, diskSpace } = context;
   return [
-    ...(components.shared === undefined ? [] : [components.shared]),
     {
       report: () => {
-        const logicalSlots = components.postgres.details?.logicalSlots ?? [];
-        return logicalSlots.length === 0 ? {} : { logicalSlots };
+        const { logicalSlots = [], closedDatabases = [] } = postgres.details ?? {};
+        return {
+          ...(logicalSlots.length === 0 ? {} : { logicalSlots }),
+          ...(closedDatabases.length === 0 ? {} : { closedDatabases }),
+        };
       },
-    },
-    {
-      report: () => {
-        const closedDatabases = components.postgres.details?.closedDatabases ?? [];
-        return closedDatabases.length === 0 ? {} : { closedDatabases };
-      },
-    },
-    {
-      report: () => ({}),
-      follow: ({ assignment: { settings } }) => components.keys.use(settings),
     },
     {
       report: () => certificate.report(),
-      follow: ({ assignment: { names } }) => {
+      follow: ({ assignment: { settings, names } }) => {
+        secrets.use(settings);
         if (names !== undefined) certificate.follow(names);
       },
     },
-    { report: () => ({ workers: components.supervisor.report() }) },
+    { report: () => ({ workers: supervisor.report() }) },
     { report: () => endpoints.report(), follow: () => endpoints.changed() },
     { report: () => ({ dataVolume: diskSpace.report() }) },
-    components.diskHealth,
-    components.dockerDisk,
-    components.importer,
-    components.upgrades,
-    ...components.probes,
+    context.diskHealth,
+  ];
+}
+
+export function createArchiveComponents(
+  context: MonitoredPostgres,
+  retention: InstanceComponent,
+): readonly InstanceComponent[] {
+  const { archive, backups, recall, remote, scratchRestores } = context;
+  return [
     {
-      report: () => ({ archive: archive.monitor.report(findWalEndToArchive(components)) }),
+      report: () => ({ archive: archive.monitor.report(findWalEndToArchive(context)) }),
       follow: ({ assignment, archivePauseMs, postgres }) => {
         archive.peers.setPeers(assignment.others);
         archive.pause(archivePauseMs);
@@ -108,11 +57,11 @@ export const createInstanceComponents = (
       },
     },
     {
-      report: () => ({ ...backups.report(), ...components.recall.report() }),
+      report: () => ({ ...backups.report(), ...recall.report() }),
       follow: ({ assignment, postgres }) => {
         const { others, settings, backup, load } = assignment;
-        components.recall.spec = settings.archive.remote;
-        components.recall.continuesOffSiteCopy = settings.continuesOffSiteCopy === true;
+        recall.spec = settings.archive.remote;
+        recall.continuesOffSiteCopy = settings.continuesOffSiteCopy === true;
         backups.setPeers(isTimelineForkRequested(assignment) ? [] : others);
         backups.applyOrder(backup);
         backups.noteLastBackup(assignment.lastBackupId);
@@ -120,7 +69,7 @@ export const createInstanceComponents = (
         backups.load(load ?? null);
       },
     },
-    components.retention,
+    retention,
     { report: () => remote.report() },
     {
       report: () => scratchRestores.report(),
@@ -128,12 +77,8 @@ export const createInstanceComponents = (
         scratchRestores.applyOrder(scratchRestore, settings),
       abortBackgroundWork: (because) => void scratchRestores.giveUp(because),
     },
-    {
-      report: () => restoreMonitor.report(),
-      follow: ({ assignment }) => restoreMonitor.follow(assignment),
-    },
   ];
-};
+}
 
 function deferArchiveWork(
   archive: Archive,

@@ -17,45 +17,12 @@ export interface AssignmentUpdate {
   readonly postgres: PostgresReport;
 }
 
-/** The report fields that the background components contribute. */
-export type ComponentReportFields = Pick<
-  Report,
-  | 'dataVolume'
-  | 'dataDisk'
-  | 'dockerDisk'
-  | 'isOffSiteVolumeLocal'
-  | 'archive'
-  | 'remote'
-  | 'offSiteDamage'
-  | 'backup'
-  | 'backups'
-  | 'load'
-  | 'import'
-  | 'closedDatabases'
-  | 'postponedDeletions'
-  | 'majorUpgrade'
-  | 'scratchRestore'
-  | 'restoreFeasibility'
-  | 'restoreCheckProgress'
-  | 'restored'
-  | 'isEncrypted'
-  | 'certificateProblem'
-  | 'certificateExpiresAt'
-  | 'workers'
-  | 'logicalSlots'
-  | 'endpoints'
-  | 'shared'
-  | 'findings'
-  | 'activity'
-  | 'commitDefaults'
-  | 'areConnectionsHanging'
->;
-
 /**
  * A component that runs alongside PostgreSQL, e.g. for disk space, archiving, backups or restores.
  */
 export interface InstanceComponent {
-  report(): Partial<ComponentReportFields>;
+  /** The component's part of the report. Fields that `LocalState` provides take precedence. */
+  report(): Partial<Report>;
   /** Returns the assignment without the parts that the component is not ready for. */
   restrict?(assignment: Assignment): Assignment;
   /** Called for every operator response, even an unchanged one, so it must be idempotent. */

@@ -12,26 +12,14 @@ import { checkInstanceHealth, type InstanceHealth } from './health-server';
 import { type PostgresStatistics } from '../core/reporting/metrics/postgres';
 import { type InterruptionReason } from '../core/model/protocol';
 
-/** Records PostgreSQL lifecycle events. */
-export interface PostgresMetricsRecorder {
-  started(): void;
-  /** Records an unexpected exit of the postmaster. */
-  crashed(): void;
-  fenced(): void;
-}
-
-/** Records the results of WAL archiving. */
-export interface ArchiveMetricsRecorder {
-  /** Records an archived file. `bytes` is its size before compression. */
-  archived(bytes: number, durationMs: number): void;
-  archiveFailed(): void;
-}
+export type PostgresMetricsRecorder = Pick<InstanceMetrics, 'started' | 'crashed' | 'fenced'>;
+export type ArchiveMetricsRecorder = Pick<InstanceMetrics, 'archived' | 'archiveFailed'>;
 
 const STATISTICS_MAX_AGE_MS = 60_000;
 /** These series exist from the start, so that `increase()` counts the first crash too. */
 const CRASH_REASONS: readonly InterruptionReason[] = ['Crashed', 'SessionsEnded'];
 
-export class InstanceMetrics implements PostgresMetricsRecorder, ArchiveMetricsRecorder {
+export class InstanceMetrics {
   readonly exposition: MetricsRegistry;
   readonly #events;
   #sampled: { readonly statistics: PostgresStatistics; readonly atMs: number } | null = null;
@@ -73,6 +61,7 @@ export class InstanceMetrics implements PostgresMetricsRecorder, ArchiveMetricsR
     this.#events.count('pgswarm_instance_postmaster_starts_total');
   }
 
+  /** Records an unexpected exit of the postmaster. */
   crashed(): void {
     this.#events.count('pgswarm_instance_postmaster_crashes_total');
   }
@@ -85,6 +74,7 @@ export class InstanceMetrics implements PostgresMetricsRecorder, ArchiveMetricsR
     this.#events.count('pgswarm_instance_interruptions_total', { reason });
   }
 
+  /** Records an archived file. `bytes` is its size before compression. */
   archived(bytes: number, durationMs: number): void {
     this.#events.observe('pgswarm_instance_archive_duration_seconds', durationMs / 1000);
     this.#events.count('pgswarm_instance_archived_bytes_total', {}, bytes);

@@ -104,19 +104,14 @@ export class Instance {
 
   constructor(options: InstanceOptions) {
     this.#options = options;
-    const { identity, log, taskId, volume, persisted, control, peers } = options;
+    const { identity, log, control, peers } = options;
     this.#state = new LocalState({
-      identity,
-      taskId,
-      volume,
-      ...(persisted === undefined ? {} : { persisted }),
+      ...options,
       onChange: () => this.#changed(),
-      ...(options.onInterruption === undefined ? {} : { onInterruption: options.onInterruption }),
       parts: () => this.#runtime.others,
       promiseLeftMs: () => this.#promiseLeftMs,
       hasSeenReload: () => this.#runtime.postgres.hasSeenReload,
       lacksWal: () => this.#runtime.postgres.lacksWal,
-      ownAddress: options.ownAddress,
     });
     this.#runtime = options.assemble(this.#state, () => this.#changed());
     const { postgres, watchdog } = this.#runtime;

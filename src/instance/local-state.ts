@@ -21,7 +21,7 @@ import { type DatabaseWarningsReport } from '../core/postgres/types';
 import { type Lsn } from '../core/postgres/lsn';
 import { type InitialDatabaseInfo } from '../adapters/postgres/observe';
 import { type LocalServerState, type LeasePermissions } from './next-action/facts';
-import { type InstanceComponent, type ComponentReportFields } from './instance-component';
+import { type InstanceComponent } from './instance-component';
 import { needsUpstream, type RejoinState } from './rejoin/rejoin-method';
 import { EMPTY_VOLUME_MARKERS, type VolumeMarkers } from './volume/volume';
 import { type UpgradeAttemptReport } from '../core/model/protocol/major-upgrade';
@@ -109,15 +109,21 @@ export interface PersistedVolumeState {
   readonly divergence: WalDivergence | null;
 }
 
-export interface LocalStateOptions {
+export interface ServerOptions {
   readonly identity: InstanceIdentity;
+  /** The container's Swarm task ID, or null outside Swarm. */
   readonly taskId: string | null;
   readonly volume: VolumeReport;
   /** State that earlier runs persisted on the volume. */
   readonly persisted?: PersistedVolumeState;
-  readonly onChange: () => void;
+  /** Returns this server's address on the cluster network, or null if unknown. */
+  readonly ownAddress: (subnet: string) => string | null;
   /** Optional hook for counting unexpected terminations of PostgreSQL or of all its sessions. */
   readonly onInterruption?: (reason: InterruptionReason) => void;
+}
+
+export interface LocalStateOptions extends ServerOptions {
+  readonly onChange: () => void;
   readonly parts: () => readonly Pick<InstanceComponent, 'report'>[];
   /**
    * Returns how long promotion remains blocked by a lease extension granted to the primary, or null
@@ -128,12 +134,10 @@ export interface LocalStateOptions {
   readonly hasSeenReload: () => boolean;
   /** Whether the last start ran out of WAL before it reached a consistent state. */
   readonly lacksWal?: () => boolean;
-  /** Returns this server's address on the cluster network. */
-  readonly ownAddress: (subnet: string) => string | null;
 }
 
 /** Defaults for fields that no component reports. */
-const IDLE: ComponentReportFields = {
+const IDLE = {
   dataVolume: null,
   archive: null,
   backup: null,
@@ -141,7 +145,7 @@ const IDLE: ComponentReportFields = {
   scratchRestore: null,
   restoreFeasibility: null,
   restored: null,
-};
+} satisfies Partial<Report>;
 
 /**
  * Reports `hot_standby` as pending a restart if a warm standby should now be a hot standby. This
@@ -436,7 +440,7 @@ export class LocalState {
     const { isPasswordChanged, synchronizedSlots } = this.#run.values;
     const { strayLsn, reclonedFor, losslessTerm, syncOverride } = this.#values.markers;
     const { through } = this.#values.upstream ?? {};
-    const parts = this.#options.parts().reduce((all, part) => ({ ...all, ...part.report() }), IDLE);
+    const parts = this.#collectParts();
     const currentAssignment =
       assignment === null
         ? null
@@ -448,6 +452,7 @@ export class LocalState {
             rollCall: this.#acknowledgedRollCall(postgres, parts.dataDisk),
           };
     return {
+      ...parts,
       ...this.#options.identity,
       protocol: PROTOCOL_VERSION,
       currentAssignment,
@@ -475,11 +480,16 @@ export class LocalState {
       divergence,
       ...(losslessTerm === undefined ? {} : { losslessTerm }),
       ...(syncOverride === undefined ? {} : { syncOverride }),
-      ...parts,
       ...(contents === null ? {} : { contents }),
       ...(synchronizedSlots === null ? {} : { subscribersAwait: synchronizedSlots }),
       ...(interruptions.length === 0 ? {} : { interruptions }),
     };
+  }
+
+  #collectParts(): Partial<Report> & Pick<Report, keyof typeof IDLE> {
+    return this.#options
+      .parts()
+      .reduce((all, part) => Object.assign(all, part.report()), { ...IDLE });
   }
 
   #inconsistency(): Pick<Report, 'inconsistency'> {

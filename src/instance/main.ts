@@ -22,7 +22,7 @@ import { serveArchive } from './archive/peer-service';
 /** Runs until SIGTERM or SIGINT, waits for PostgreSQL to stop, and returns the exit code. */
 export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number> {
   const { base, volume, persisted } = await startUp(variables);
-  const { environment, keys, peers, metrics, ownAddress, supervisor, log } = base;
+  const { environment, secrets, peers, metrics, ownAddress, supervisor, log } = base;
   const { cluster, server, operators, operatorPort } = environment;
   const dependencies = { ...base, ...(await openArchives(base)) };
   const instance: Instance = new Instance({
@@ -34,7 +34,7 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
     stopGraceMs: environment.stopGraceMs,
     isStorageShared: environment.sharedFolder !== null,
     control: metrics.timed(
-      new ControlClient({ cluster, key: keys.controls, operators, operatorPort }),
+      new ControlClient({ cluster, key: secrets.controls, operators, operatorPort }),
     ),
     peers,
     log,
@@ -45,7 +45,7 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
         const exit = (): void => instance.terminate();
         supervisor.start(createVolumeCheckWorker(environment, log, state, exit));
       }
-      return assembleRuntime(dependencies, state, onChange);
+      return assembleRuntime({ ...dependencies, state, onChange });
     },
   });
   metrics.show(() => instance.health());
@@ -66,26 +66,14 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
   return 0;
 }
 
-function servePeers(
-  {
-    environment,
-    keys,
-    archive,
-    backups,
-    endpoints,
-    superusers,
-    probes,
-    machine,
-    scratchRestores,
-    log,
-  }: Dependencies,
-  instance: Instance,
-): Server {
+function servePeers(dependencies: Dependencies, instance: Instance): Server {
+  const { environment, secrets, machine, archive, backups, endpoints, log } = dependencies;
+  const { superusers, probes, scratchRestores } = dependencies;
   const { cluster, server, peerPort, volumeProblem } = environment;
   const peerServer = createPeerServer({
     cluster,
     server,
-    key: keys.controls,
+    key: secrets.controls,
     onPromise: (request) => instance.promise(request),
     onSuperuser: (request) => superusers.open(request),
     onDump: (request) =>

@@ -274,17 +274,13 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
   'checkpoint-before-exit': async (context, _, signal) =>
     await checkpointBeforeShutdown(context, signal),
   restore: async (context, action, signal) => {
-    const { environment, machine, state } = context;
+    const { machine, state } = context;
     const settings = getAssignedSettings(state);
     await prepareForRestore(context);
     await context.archive.prepare();
     await restoreDataDirectory(context, action, signal, async (directory) => {
-      await validateAndWriteSettings({ environment }, directory, renderSettings(settings, machine));
-      await writeHbaFile(
-        directory,
-        await renderAssignedHba(context),
-        async () => await Promise.resolve(),
-      );
+      await validateAndWriteSettings(context, directory, renderSettings(settings, machine));
+      await writeHbaFile(directory, await renderAssignedHba(context));
     });
   },
   'start-restored': async (context, _, signal) => {

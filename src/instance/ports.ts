@@ -1,13 +1,9 @@
 /** The instance's external dependencies, provided by `main` and replaced in the simulation. */
 import { type Log } from '../adapters/log';
 import { type ControlClientPort } from '../adapters/control/client';
-import {
-  type InterruptionReason,
-  type LeaseExtensionRequest,
-  type VolumeReport,
-} from '../core/model/protocol';
+import { type LeaseExtensionRequest } from '../core/model/protocol';
 import { type PostgresPort } from './postgres/postgres-port';
-import { type InstanceIdentity, type LocalState, type PersistedVolumeState } from './local-state';
+import { type LocalState, type ServerOptions } from './local-state';
 import { type InstanceComponent } from './instance-component';
 import { type Watchdog } from './lease/watchdog';
 import { type InstanceAction } from './next-action/action';
@@ -39,12 +35,7 @@ export interface InstanceRuntime {
   readonly perform: (action: InstanceAction, signal: AbortSignal) => Promise<void>;
 }
 
-export interface InstanceOptions {
-  readonly identity: InstanceIdentity;
-  /** The container's Swarm task ID, or null outside Swarm. */
-  readonly taskId: string | null;
-  readonly volume: VolumeReport;
-  readonly persisted?: PersistedVolumeState;
+export interface InstanceOptions extends ServerOptions {
   /**
    * Persistent storage for the ledger, which this server uses to detect a rollback of the state
    * record or of the primary's volume. If absent, the ledger is kept only in memory.
@@ -56,10 +47,6 @@ export interface InstanceOptions {
   readonly control: ControlClientPort;
   readonly peers: PeersPort;
   readonly log: Log;
-  /** Returns this server's address on the cluster network, or null if unknown. */
-  readonly ownAddress: (subnet: string) => string | null;
-  /** Optional hook for counting unexpected terminations of PostgreSQL or of all its sessions. */
-  readonly onInterruption?: (reason: InterruptionReason) => void;
   /** Creates the components, which must call `onChange` whenever their state may have changed. */
   readonly assemble: (state: LocalState, onChange: () => void) => InstanceRuntime;
 }

@@ -13,15 +13,13 @@ import {
 import { type WorkerSupervisor } from './workers/supervisor';
 import { type ActionDependencies } from './action-context';
 
-type ProbeOptions = ActivityMonitorOptions &
-  ActionDependencies<'environment' | 'machine' | 'postgres'> & { readonly directory: string };
+type ProbeOptions = ActivityMonitorOptions & ActionDependencies<'directory'>;
 
 export class Probes {
   #activity: ActivityMonitor | null = null;
 
   /** Starts the workers, and returns those that contribute to the report. */
   start(supervisor: WorkerSupervisor, options: ProbeOptions): readonly InstanceComponent[] {
-    const { log } = options;
     const pages = new PageChecker(options);
     const connections = new ConnectionProbe(options);
     this.#activity = new ActivityMonitor({
@@ -33,7 +31,7 @@ export class Probes {
       ],
     });
     const replication = [describeWalReceiver(options), describeWalSenders(options)].map(
-      (processes) => new ReplicationProbe(processes, log),
+      (processes) => new ReplicationProbe(processes, options.log),
     );
     for (const worker of [connections, this.#activity, ...replication, pages]) {
       supervisor.start(worker);

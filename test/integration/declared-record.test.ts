@@ -50,13 +50,13 @@ describe('the record of declared objects', () => {
     const values = { assignment: { settings, lineage: { recordId: `c${clusters}` }, ...more } };
     const options = {
       machine: server.address,
-      binDirectory,
+      environment: { binDirectory },
       secrets: new ClusterKeys({ control: Buffer.from(key), replication: key, owner: key }, null),
       state: { values, run: new RunState(() => undefined) },
       postgres: { report: { state: 'primary' } },
       log: createLogger({ silent: true }),
     } as unknown as DeclaredObjectsReconcilerOptions;
-    await reconcileRoles(options as unknown as Parameters<typeof reconcileRoles>[0]);
+    await reconcileRoles(options);
     await new DeclaredObjectsReconciler(options).run();
     const declared = options.state.run.values.declared!;
     expect(declared.problem).to.equal(null);

@@ -54,7 +54,7 @@ describe('passwords in existing data', () => {
     const values = { assignment: { settings } };
     const options = {
       machine: server.address,
-      secretsDirectory,
+      environment: { secretsDirectory },
       state: { values, run: new RunState(() => undefined) },
       postgres: { report: { state: 'primary' } },
       log: createLogger({ silent: true }),

@@ -1,33 +1,17 @@
 /** Keeps track of where a running standby is in the cluster's history. */
-import { type Archive } from '../archive/archive';
-import { type LocalState } from '../local-state';
-import { type LocalPostgres } from '../postgres/local-postgres';
 import { type Worker } from '../workers/worker';
+import { type ActionDependencies } from '../action-context';
 
 /** After a crash and a manual start, the server's fork point is uncertain by this much. */
 const INTERVAL_MS = 10_000;
 
-export interface StandbyMonitorOptions {
-  readonly archive: Pick<Archive, 'findTimelineHistory' | 'manualPromotions'>;
-  readonly postgres: Pick<LocalPostgres, 'report'>;
-  readonly state: LocalState;
-}
+type Dependencies = ActionDependencies<'archive' | 'postgres' | 'state'>;
 
-export class StandbyMonitor implements Worker {
-  readonly name = 'standby-position';
-  readonly intervalMs = INTERVAL_MS;
-  readonly #options: StandbyMonitorOptions;
-
-  constructor(options: StandbyMonitorOptions) {
-    this.#options = options;
-  }
-
-  isEnabled(): boolean {
-    return this.#options.postgres.report.state === 'standby';
-  }
-
-  async run(): Promise<void> {
-    const { archive, postgres, state } = this.#options;
+export const createStandbyMonitor = ({ archive, postgres, state }: Dependencies): Worker => ({
+  name: 'standby-position',
+  intervalMs: INTERVAL_MS,
+  isEnabled: () => postgres.report.state === 'standby',
+  run: async () => {
     const { report } = postgres;
     const { assignment, markers } = state.values;
     if (report.state !== 'standby') return;
@@ -40,5 +24,5 @@ export class StandbyMonitor implements Worker {
       timeline: report.timeline,
       lsn: report.replayedLsn,
     });
-  }
-}
+  },
+});

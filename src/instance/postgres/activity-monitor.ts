@@ -1,11 +1,6 @@
 /** Samples PostgreSQL's statistics for the conditions and the metrics. */
-import { type Log } from '../../adapters/log';
 import { measureDatabase, sampleActivity } from '../../adapters/postgres/activity';
-import {
-  LocalConnection,
-  withLocalConnection,
-  type LocalPostgresAddress,
-} from '../../adapters/postgres/local-connection';
+import { LocalConnection, withLocalConnection } from '../../adapters/postgres/local-connection';
 import { listActivityFindings, listWriters } from '../../core/databases/activity/findings';
 import { listLoginNames } from '../../core/databases/activity/logins';
 import {
@@ -16,22 +11,17 @@ import {
 } from '../../core/databases/activity/recurring';
 import { type ActivitySample, type DatabaseStatistics } from '../../core/databases/activity/sample';
 import { type PostgresStatistics } from '../../core/reporting/metrics/postgres';
-import {
-  type ActivityFinding,
-  type PostgresReport,
-  type ServerActivity,
-} from '../../core/model/protocol';
+import { type ActivityFinding, type ServerActivity } from '../../core/model/protocol';
 import { type InstanceComponent } from '../instance-component';
-import { type LocalState } from '../local-state';
 import { workerInterval } from '../workers/interval';
 import { type Worker } from '../workers/worker';
 import { getAssignedSettings } from './configuration';
-import { type IncidentLog } from './incident-log';
 import { StoppedProcesses } from './stopped-processes';
 import { RoleSchedule } from './role-schedule';
 import { listSessions } from '../../adapters/postgres/sessions';
 import { computeTransactionRate, hasNotableSessions } from '../../core/databases/activity/sessions';
 import { errorMessage, OperatingError } from '../../core/base/errors';
+import { type ActionDependencies } from '../action-context';
 
 const POLL_MS = 1000;
 const INITIAL_DELAY_MS = workerInterval(2000);
@@ -42,11 +32,9 @@ const SIZE_INTERVAL_MS = 5 * 60_000;
 /** A run starts no further measurement of a database's size after this time. */
 const SIZE_BUDGET_MS = 200;
 
-export interface ActivityMonitorOptions {
-  readonly state: LocalState;
-  readonly log: Log;
-  readonly postgres: { readonly report: PostgresReport; readonly incidents: IncidentLog };
-  readonly machine: LocalPostgresAddress & { readonly majorVersion: number };
+export interface ActivityMonitorOptions extends ActionDependencies<
+  'log' | 'machine' | 'postgres' | 'state'
+> {
   /** Returns what other workers have found. */
   readonly otherFindings: () => readonly ActivityFinding[];
   readonly onSample: (statistics: PostgresStatistics) => void;

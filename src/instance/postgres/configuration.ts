@@ -157,7 +157,7 @@ export async function startWithPreviousSettings(
   state.set({ refused: { ...refused, isConfirmed: false } });
   for (const fallback of fallbacks) {
     try {
-      await writePostgresSettings(directory, fallback, skipCheck);
+      await writePostgresSettings(directory, fallback);
       await startWithRaisedLimits();
       state.set({ refused: { ...refused, isConfirmed: true } });
       return;
@@ -171,7 +171,7 @@ export async function startWithPreviousSettings(
     }
   }
   state.set({ refused: null });
-  await writePostgresSettings(directory, text, skipCheck);
+  await writePostgresSettings(directory, text);
   throw error;
 }
 
@@ -196,8 +196,6 @@ export async function startWithLimitsOfWal(
     }
   }
 }
-
-const skipCheck = async (): Promise<void> => await Promise.resolve();
 
 /**
  * Reads the primary's limits, such as `max_connections`, as of this standby's replay position. The

@@ -16,13 +16,12 @@ import { type ActivityFinding } from '../../core/model/protocol';
 import { type InstanceComponent } from '../instance-component';
 import { type Worker } from '../workers/worker';
 import { type ActionDependencies } from '../action-context';
-import { dataDirectory } from '../volume/volume';
 import { type PostmasterRun } from './postmaster-run';
 
 const PROBE_INTERVAL_MS = 3000;
 const ANSWER_TIMEOUT_MS = 3000;
 
-type Dependencies = ActionDependencies<'environment' | 'machine' | 'postgres'>;
+type Dependencies = ActionDependencies<'directory' | 'machine' | 'postgres'>;
 
 interface ProbeResults {
   /** The consecutive probes that were not answered. */
@@ -57,15 +56,14 @@ export class ConnectionProbe implements Worker, InstanceComponent {
   }
 
   async run(): Promise<void> {
-    const { environment, machine, postgres } = this.#dependencies;
+    const { directory, machine, postgres } = this.#dependencies;
     const { run } = postgres;
     const pid = run?.runningPid ?? null;
     if (run === null || pid === null) return;
     const [before, beganAtMs] = [this.#results, performance.now()];
     if (await answersConnections(machine, ANSWER_TIMEOUT_MS)) {
       const isCatalogLocked =
-        run.report.state === 'unknown' &&
-        (await findWaitingLogins(dataDirectory(environment.dataVolume))).length > 0;
+        run.report.state === 'unknown' && (await findWaitingLogins(directory)).length > 0;
       this.#latest = { run, unanswered: [], isCatalogLocked };
       await run.completeForeignShutdown();
       return;

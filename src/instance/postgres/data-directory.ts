@@ -66,10 +66,10 @@ export const MANAGED_CONFIG_FILES: readonly string[] = [
 export async function writePostgresSettings(
   directory: string,
   text: string,
-  check: (text: string) => Promise<void>,
+  check?: () => Promise<void>,
 ): Promise<void> {
   const path = join(directory, SETTINGS_FILE);
-  if ((await readTextFileIfExists(path)) !== text) await check(text);
+  if ((await readTextFileIfExists(path)) !== text) await check?.();
   await writeFileDurably(path, text);
   await discardConfigEdits(directory);
   await disableAlterSystem(directory);
@@ -105,7 +105,7 @@ async function disableAlterSystem(directory: string): Promise<void> {
 export async function writeHbaFile(
   directory: string,
   text: string,
-  use: () => Promise<void>,
+  use?: () => Promise<void>,
 ): Promise<void> {
   const path = join(directory, HBA_FILE);
   const kept = join(directory, KEPT_HBA_FILE);
@@ -114,7 +114,7 @@ export async function writeHbaFile(
     await writeFileDurably(kept, before);
   }
   await writeFileDurably(path, text);
-  await use();
+  await use?.();
   await removeFileDurably(kept);
 }
 

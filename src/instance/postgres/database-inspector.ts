@@ -2,19 +2,15 @@
  * Inspects the databases periodically and after a role change. They are also inspected after each
  * start, because the image may have changed, and after a change of the spec, which may name a new one.
  */
-import { type Log } from '../../adapters/log';
 import { inspectDatabases } from '../../adapters/postgres/contents';
-import { type LocalPostgresAddress } from '../../adapters/postgres/local-connection';
-import { type PostgresReport } from '../../core/model/protocol';
-import { type LocalState } from '../local-state';
 import { workerInterval } from '../workers/interval';
 import { type Worker, type WorkerRunContext } from '../workers/worker';
 import { RoleSchedule } from './role-schedule';
 import { findOutdatedObjects } from '../../adapters/postgres/outdated-objects';
 import { recordCarriedRelations } from '../major-upgrade/carried-relations';
 import { type CarriedRelations } from '../../core/migration/major-upgrade/release-steps';
-import { type UpgradeCluster } from '../../adapters/postgres/pg-upgrade';
 import { CARRIED_RELATIONS } from '../../adapters/stored/major-upgrade';
+import { type ActionDependencies } from '../action-context';
 
 const POLL_MS = 1000;
 const INITIAL_DELAY_MS = workerInterval(5000);
@@ -29,24 +25,21 @@ const PROBLEM_CHECK_INTERVAL_MS = workerInterval(10_000);
  */
 const PAUSE_FACTOR = 10;
 
-export interface DatabaseInspectorOptions extends UpgradeCluster {
-  readonly state: LocalState;
-  readonly postgres: { readonly report: PostgresReport };
-  readonly address: LocalPostgresAddress;
-  readonly log?: Pick<Log, 'info'>;
-}
+type Dependencies = ActionDependencies<
+  'directory' | 'environment' | 'log' | 'machine' | 'postgres' | 'state'
+>;
 
 export class DatabaseInspector implements Worker {
   readonly name = 'database-contents';
   readonly intervalMs = POLL_MS;
   readonly maxBackoffMs = CHECK_INTERVAL_MS;
-  readonly #options: DatabaseInspectorOptions;
+  readonly #options: Dependencies;
   readonly #schedule: RoleSchedule;
   /** The spec generation at the last inspection. */
   #generation: number | undefined;
   #loggedColumns = '';
 
-  constructor(options: DatabaseInspectorOptions) {
+  constructor(options: Dependencies) {
     this.#options = options;
     this.#schedule = new RoleSchedule(options.postgres, INITIAL_DELAY_MS);
   }
@@ -61,15 +54,15 @@ export class DatabaseInspector implements Worker {
   }
 
   async run({ progress, signal }: WorkerRunContext): Promise<void> {
-    const { state, address } = this.#options;
+    const { state, machine } = this.#options;
     const [role, beganAtMs] = [this.#schedule.role, performance.now()];
     this.#generation = state.values.assignment?.generation;
     const carried = await this.#findCarriedRelations(signal);
-    const contents = await inspectDatabases(address, progress);
+    const contents = await inspectDatabases(machine, progress);
     const outdated =
       carried === null
         ? null
-        : await findOutdatedObjects(address, carried, progress, (all) => this.#logColumns(all));
+        : await findOutdatedObjects(machine, carried, progress, (all) => this.#logColumns(all));
     state.set({ contents: outdated === null ? contents : { ...contents, outdated } });
     if (role !== this.#schedule.role) return;
     const problems = contents.collations.length + (outdated?.indexes.count ?? 0);
@@ -81,15 +74,15 @@ export class DatabaseInspector implements Worker {
   #logColumns(columns: readonly string[]): void {
     if (columns.join() === this.#loggedColumns) return;
     this.#loggedColumns = columns.join();
-    this.#options.log?.info('Found stored values from before the major upgrade', { columns });
+    this.#options.log.info('Found stored values from before the major upgrade', { columns });
   }
 
   /** Version 0.3.0 recorded nothing at an upgrade, so every relation counts as carried over. */
   async #findCarriedRelations(signal: AbortSignal): Promise<CarriedRelations | null> {
-    const { state, directory } = this.#options;
+    const { state, directory, environment } = this.#options;
     const recorded = await CARRIED_RELATIONS.read(directory);
     const from = state.values.assignment?.upgradeFollowUp?.unrecordedFrom;
     if (recorded !== null || from === undefined) return recorded;
-    return await recordCarriedRelations(this.#options, from, signal);
+    return await recordCarriedRelations({ ...environment, directory }, from, signal);
   }
 }

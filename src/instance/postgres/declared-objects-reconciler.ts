@@ -9,36 +9,26 @@ import { reconcileDeclaredObjects } from '../../adapters/postgres/declared-objec
 import { endLockedSessions } from '../../adapters/postgres/declared-record';
 import { withLocalConnection } from '../../adapters/postgres/local-connection';
 import { ensureLoginRoles } from '../../adapters/postgres/logins';
-import { type Log } from '../../adapters/log';
 import {
   describeDeclaringCluster,
   type DeclaringCluster,
 } from '../../core/databases/declared-record';
-import { type ServerEnvironment } from '../../core/databases/settings';
 import { type InstanceSettings } from '../../core/model/protocol';
 import { rolePasswordFileName } from '../../core/base/names';
 import { type RoleSpec } from '../../core/model/spec/spec';
-import { type ServerSecrets } from '../cluster-keys';
-import { type LocalState } from '../local-state';
-import { type LocalPostgres } from './local-postgres';
 import { workerInterval } from '../workers/interval';
 import { type Worker } from '../workers/worker';
 import { readPasswordSecrets } from './password-secrets';
+import { type ActionDependencies } from '../action-context';
 
 const POLL_INTERVAL_MS = 500;
 const RECONCILE_INTERVAL_MS = workerInterval(20_000);
 /** Applies while the report names the position of a drop, which another drop would outdate. */
 const DROP_WATCH_INTERVAL_MS = 1000;
 
-export interface DeclaredObjectsReconcilerOptions {
-  readonly machine: ServerEnvironment;
-  readonly secrets: ServerSecrets;
-  readonly secretsDirectory: string;
-  readonly binDirectory: string;
-  readonly state: LocalState;
-  readonly postgres: LocalPostgres;
-  readonly log: Log;
-}
+export type DeclaredObjectsReconcilerOptions = ActionDependencies<
+  'environment' | 'log' | 'machine' | 'postgres' | 'secrets' | 'state'
+>;
 
 export class DeclaredObjectsReconciler implements Worker {
   readonly name = 'declared-objects';
@@ -94,11 +84,11 @@ export class DeclaredObjectsReconciler implements Worker {
   }
 
   async #reconcile(settings: InstanceSettings, cluster: DeclaringCluster): Promise<void> {
-    const { machine, secrets, binDirectory, state, log } = this.#options;
+    const { environment, machine, secrets, state, log } = this.#options;
     const { run } = state;
     const { roles = [], databases = [], logins = {} } = settings;
     const { passwords: own, problems } = await readPasswordSecrets(
-      this.#options.secretsDirectory,
+      environment.secretsDirectory,
       roles.flatMap(({ name, passwordSecret: secret }) =>
         secret === undefined ? [] : { key: name, secret, file: rolePasswordFileName(name) },
       ),
@@ -114,7 +104,7 @@ export class DeclaredObjectsReconciler implements Worker {
       databases,
       passwordOf,
       cluster,
-      binDirectory,
+      binDirectory: environment.binDirectory,
       dropWatch: this.#dropWatch,
       keepsPasswords: settings.inheritedPasswords !== undefined,
     });

@@ -6,67 +6,50 @@
  * A standby that is behind can also reach WAL that was written with a higher limit than the spec now has.
  * PostgreSQL then pauses replay until it is restarted with that limit.
  */
-import { CURRENT_SETTING_SQL } from '../../adapters/postgres/sql';
+import { type LocalConnection } from '../../adapters/postgres/local-connection';
 import { type HotStandbyLimits } from '../../core/postgres/limits';
-import { type ServerEnvironment, getRequiredStandbyLimits } from '../../core/databases/settings';
+import { getRequiredStandbyLimits } from '../../core/databases/settings';
 import { isReplayPaused } from '../../core/availability/replication/paused-replay';
-import { type LocalPostgres } from './local-postgres';
-import { QUERY_TIMEOUT_MS } from './server-waits';
+import { readSetting } from './server-waits';
 import { loadPrimaryParameterLimits } from './configuration';
-import { type LocalState } from '../local-state';
 import { type Worker } from '../workers/worker';
+import { type ActionDependencies } from '../action-context';
 
 const CHECK_INTERVAL_MS = 1000;
 
-export interface ParameterLimitsMonitorOptions {
-  readonly state: LocalState;
-  readonly postgres: LocalPostgres;
-  readonly machine: ServerEnvironment;
-  /** The data directory. */
-  readonly directory: string;
-  readonly binDirectory: string;
-}
+type Dependencies = ActionDependencies<
+  'directory' | 'environment' | 'machine' | 'postgres' | 'state'
+>;
 
-export class ParameterLimitsMonitor implements Worker {
-  readonly name = 'parameter-limits';
-  readonly intervalMs = CHECK_INTERVAL_MS;
-  readonly #options: ParameterLimitsMonitorOptions;
-
-  constructor(options: ParameterLimitsMonitorOptions) {
-    this.#options = options;
-  }
-
-  isEnabled(): boolean {
-    const { state, postgres } = this.#options;
-    const { lacksPrimaryLimits } = state.run.values;
-    return (
-      state.values.heldBack.length > 0 || lacksPrimaryLimits || isReplayPaused(postgres.report)
-    );
-  }
-
-  async run(): Promise<void> {
-    const { state, postgres, machine, directory, binDirectory } = this.#options;
+export const createParameterLimitsMonitor = ({
+  directory,
+  environment,
+  machine,
+  postgres,
+  state,
+}: Dependencies): Worker => ({
+  name: 'parameter-limits',
+  intervalMs: CHECK_INTERVAL_MS,
+  isEnabled: () =>
+    state.values.heldBack.length > 0 ||
+    state.run.values.lacksPrimaryLimits ||
+    isReplayPaused(postgres.report),
+  run: async () => {
     const { run } = state;
-    const limits = await loadPrimaryParameterLimits(directory, binDirectory);
+    const limits = await loadPrimaryParameterLimits(directory, environment.binDirectory);
     const { heldBack } = state.values;
     const { settingsApplied } = run.values;
     if (settingsApplied === null) return;
     const required = getRequiredStandbyLimits(settingsApplied, machine, limits);
     if (Object.keys(required).join() !== heldBack.join()) run.set({ settingsApplied: null });
-    run.set({
-      lacksPrimaryLimits: isReplayPaused(postgres.report) && (await this.#isRunningBelow(required)),
-    });
-  }
+    const isPaused = isReplayPaused(postgres.report);
+    run.set({ lacksPrimaryLimits: isPaused && (await isBelow(postgres.connection, required)) });
+  },
+});
 
-  async #isRunningBelow(limits: HotStandbyLimits): Promise<boolean> {
-    const { connection } = this.#options.postgres;
-    for (const [name, limit] of Object.entries(limits)) {
-      const [row] = await connection.query<{ value: string }>(CURRENT_SETTING_SQL, {
-        values: [name],
-        timeoutMs: QUERY_TIMEOUT_MS,
-      });
-      if (Number(row?.value) < limit) return true;
-    }
-    return false;
+async function isBelow(connection: LocalConnection, limits: HotStandbyLimits): Promise<boolean> {
+  for (const [name, limit] of Object.entries(limits)) {
+    if (Number(await readSetting(connection, name)) < limit) return true;
   }
+  return false;
 }

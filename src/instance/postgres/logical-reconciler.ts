@@ -4,7 +4,6 @@
  * unavailable.
  */
 import { performance } from 'node:perf_hooks';
-import { type Log } from '../../adapters/log';
 import {
   haveSynchronousStandbysCaughtUp,
   removeApplyWorkerPassfiles,
@@ -25,11 +24,11 @@ import {
 } from '../../core/model/protocol';
 import { type LocalState } from '../local-state';
 import { readPasswordSecrets, type Passwords } from './password-secrets';
-import { type LocalPostgres } from './local-postgres';
 import { workerInterval } from '../workers/interval';
 import { type Worker } from '../workers/worker';
 import { MAX_LISTED_NAMES } from '../../core/postgres/contents';
 import { INHERITED_SUBSCRIPTIONS } from '../../adapters/stored/inherited-subscriptions';
+import { type ActionDependencies } from '../action-context';
 
 const POLL_INTERVAL_MS = 500;
 const RECONCILE_INTERVAL_MS = workerInterval(10_000);
@@ -41,17 +40,9 @@ const RECHECK_DELAY_MS = 1_000;
  */
 const ERROR_REPORT_DELAY_MS = 15_000;
 
-export interface LogicalReplicationReconcilerOptions {
-  readonly cluster: string;
-  readonly machine: ServerEnvironment;
-  /** The data directory. */
-  readonly directory: string;
-  readonly binDirectory: string;
-  readonly secretsDirectory: string;
-  readonly state: LocalState;
-  readonly postgres: Pick<LocalPostgres, 'report' | 'subscriptionErrors'>;
-  readonly log: Log;
-}
+type Dependencies = ActionDependencies<
+  'directory' | 'environment' | 'log' | 'machine' | 'postgres' | 'state'
+>;
 
 /** Suspends the subscriptions of a synchronous cluster until its standbys have caught up. */
 export async function holdSubscriptions(
@@ -74,12 +65,12 @@ export class LogicalReplicationReconciler implements Worker {
    * from a publisher.
    */
   readonly stallAfterMs = 10 * 60_000;
-  readonly #options: LogicalReplicationReconcilerOptions;
+  readonly #options: Dependencies;
   #dueAtMs = 0;
   /** The time at which each subscription started failing. */
   #failingSince: ReadonlyMap<string, number> = new Map();
 
-  constructor(options: LogicalReplicationReconcilerOptions) {
+  constructor(options: Dependencies) {
     this.#options = options;
   }
 
@@ -131,13 +122,13 @@ export class LogicalReplicationReconciler implements Worker {
    * any time.
    */
   async #prepare(desired: LogicalReplicationSettings, systemIdentifier: string): Promise<void> {
-    const { cluster, machine, state } = this.#options;
+    const { environment, machine, state } = this.#options;
     // Results from an earlier term as primary would be stale after the next promotion.
     if (state.values.logical !== null) state.set({ logical: null });
     const { passwords } = await this.#passwords(desired);
     const passwordOf = (secret: string): string | null => passwords.get(secret) ?? null;
     await writeSubscriptionPassfiles(
-      { cluster, passfile: machine.passfile, systemIdentifier },
+      { cluster: environment.cluster, passfile: machine.passfile, systemIdentifier },
       { subscriptions: desired.subscriptions, passwordOf },
     );
   }
@@ -147,9 +138,9 @@ export class LogicalReplicationReconciler implements Worker {
     desired: LogicalReplicationSettings,
     systemIdentifier: string,
   ): Promise<boolean> {
-    const { machine, state, postgres, log } = this.#options;
+    const { environment, machine, state, postgres, log } = this.#options;
     const published = await ensurePublications(machine, desired.publications);
-    const subscriber = { ...this.#options, ...machine, address: machine, systemIdentifier };
+    const subscriber = { ...environment, ...machine, address: machine, systemIdentifier };
     const isHeld =
       (await isAnyPassfileMissing(subscriber, desired.subscriptions)) &&
       !(await haveSynchronousStandbysCaughtUp(machine));
@@ -204,7 +195,7 @@ export class LogicalReplicationReconciler implements Worker {
   /** Reads the passwords, by secret name. */
   async #passwords({ subscriptions }: LogicalReplicationSettings): Promise<Passwords> {
     return await readPasswordSecrets(
-      this.#options.secretsDirectory,
+      this.#options.environment.secretsDirectory,
       subscriptions.map(({ from: { passwordSecret: secret } }) => ({
         key: secret,
         secret,

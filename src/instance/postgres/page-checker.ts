@@ -6,21 +6,17 @@
  */
 import { endianness } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Log } from '../../adapters/log';
 import { checkPages, listRelationFiles } from '../../adapters/postgres/data-pages';
-import {
-  withLocalConnection,
-  type LocalPostgresAddress,
-} from '../../adapters/postgres/local-connection';
+import { withLocalConnection } from '../../adapters/postgres/local-connection';
 import { errorMessage } from '../../core/base/errors';
 import { PAGE_BYTES } from '../../core/postgres/page-checksum';
-import { type ActivityFinding, type PostgresReport } from '../../core/model/protocol';
+import { type ActivityFinding } from '../../core/model/protocol';
 import { workerInterval } from '../workers/interval';
 import { type Worker, type WorkerRunContext } from '../workers/worker';
-import { type IncidentLog } from './incident-log';
 import { RoleSchedule } from './role-schedule';
 import { describeDamagedPages, type PageAddress } from '../../core/databases/activity/corruption';
 import { PAGE_CHECK, type PageCheckState } from '../../adapters/stored/page-check';
+import { type ActionDependencies } from '../action-context';
 
 const FIRST_PASS_AFTER_MS = 3_600_000;
 const BETWEEN_PASSES_MS = 7 * 24 * 3_600_000;
@@ -38,21 +34,16 @@ const START: PageAddress = { file: '', page: 0 };
 const IS_CHECKABLE = `select where current_setting('data_checksums') = 'on'
   and current_setting('block_size') = '${PAGE_BYTES}' and current_setting('segment_size') = '1GB'`;
 
-export interface PageCheckerOptions {
-  readonly postgres: { readonly report: PostgresReport; readonly incidents: IncidentLog };
-  readonly machine: LocalPostgresAddress & { readonly majorVersion: number };
-  readonly directory: string;
-  readonly log: Log;
-}
+type Dependencies = ActionDependencies<'directory' | 'log' | 'machine' | 'postgres'>;
 
 export class PageChecker implements Worker {
   readonly name = 'page-check';
-  readonly #options: PageCheckerOptions;
+  readonly #options: Dependencies;
   readonly #schedule: RoleSchedule;
   readonly #buffer = Buffer.alloc(PAGES_PER_READ * PAGE_BYTES);
   #state: PageCheckState | null = null;
 
-  constructor(options: PageCheckerOptions) {
+  constructor(options: Dependencies) {
     this.#options = options;
     this.#schedule = new RoleSchedule(options.postgres, 0);
   }

@@ -81,17 +81,9 @@ export async function populateDataDirectory(
     const directory = await createStagingDirectory(dataVolume);
     await write({ directory, machine, binDirectory, signal, onProgress });
     const limits = await loadPrimaryParameterLimits(directory, binDirectory);
-    await validateAndWriteSettings(
-      { environment },
-      directory,
-      renderSettings(settings, machine, limits),
-    );
+    await validateAndWriteSettings(context, directory, renderSettings(settings, machine, limits));
     await removeFallbackSettings(directory);
-    await writeHbaFile(
-      directory,
-      await renderAssignedHba(context),
-      async () => await Promise.resolve(),
-    );
+    await writeHbaFile(directory, await renderAssignedHba(context));
     const { systemIdentifier } = await readControlDataWithEndLsn(directory, binDirectory);
     signal.throwIfAborted();
     await commit(systemIdentifier);

@@ -1,9 +1,6 @@
 /** Ends a WAL receiver or sender that has hung. The standby then connects again. */
 import { type Log } from '../../adapters/log';
-import {
-  withLocalConnection,
-  type LocalPostgresAddress,
-} from '../../adapters/postgres/local-connection';
+import { withLocalConnection } from '../../adapters/postgres/local-connection';
 import { readScheduling } from '../../adapters/postgres/probe';
 import { findWalReceivers, signalProcess } from '../../adapters/postgres/processes';
 import {
@@ -13,8 +10,8 @@ import {
 } from '../../core/databases/activity/hang';
 import { CLONE_APPLICATION_NAME } from '../../adapters/postgres/sql';
 import { REPLICATION_ROLE } from '../../core/base/names';
-import { type PostgresReport } from '../../core/model/protocol';
 import { type Worker } from '../workers/worker';
+import { type ActionDependencies } from '../action-context';
 
 /**
  * A streaming receiver wakes at least once a second (`wal_receiver_status_interval`), and the sender
@@ -36,11 +33,7 @@ export interface ReplicationProcesses {
   readonly mayKill: boolean;
 }
 
-interface ProbedServer {
-  readonly postgres: { readonly report: PostgresReport };
-  readonly machine: LocalPostgresAddress;
-  readonly directory: string;
-}
+type ProbedServer = ActionDependencies<'directory' | 'machine' | 'postgres'>;
 
 export const describeWalReceiver = ({
   postgres,

@@ -8,21 +8,14 @@ import { reconcileRotationMarkers } from '../../adapters/postgres/logins';
 import { ensureRoles } from '../../adapters/postgres/roles';
 import { StatementRunner } from '../../adapters/postgres/statement-runner';
 import { describeDeclaringCluster } from '../../core/databases/declared-record';
-import { type ServerEnvironment } from '../../core/databases/settings';
 import { getAssignedSettings } from './configuration';
-import { type ClusterKeys } from '../cluster-keys';
-import { type LocalPostgres } from './local-postgres';
-import { type LocalState } from '../local-state';
 import { workerInterval } from '../workers/interval';
 import { type Worker } from '../workers/worker';
+import { type ActionDependencies } from '../action-context';
 
 const RECONCILE_INTERVAL_MS = workerInterval(20_000);
 
-interface RoleDependencies {
-  readonly machine: ServerEnvironment;
-  readonly secrets: Pick<ClusterKeys, 'controls' | 'owner' | 'replication'>;
-  readonly state: LocalState;
-}
+type RoleDependencies = ActionDependencies<'machine' | 'postgres' | 'secrets' | 'state'>;
 
 /**
  * Reconciles the database roles. A new connection is opened so that privileges are granted in the
@@ -67,9 +60,7 @@ export async function lockRestoredRoles({ machine, state }: RoleDependencies): P
   });
 }
 
-export function createRolesWorker(
-  dependencies: RoleDependencies & { readonly postgres: LocalPostgres },
-): Worker {
+export function createRolesWorker(dependencies: RoleDependencies): Worker {
   const { state, postgres } = dependencies;
   return {
     name: 'roles',

@@ -70,6 +70,14 @@ async function terminateReplayBlocker(connection: LocalConnection, log: Log): Pr
   }
 }
 
+export async function readSetting(
+  connection: LocalConnection,
+  name: string,
+): Promise<string | undefined> {
+  const options = { values: [name], timeoutMs: QUERY_TIMEOUT_MS };
+  return (await connection.query<{ value: string }>(CURRENT_SETTING_SQL, options))[0]?.value;
+}
+
 /** Waits until a reloaded setting is visible to new statements. */
 export async function waitForSetting(
   connection: LocalConnection,
@@ -78,13 +86,10 @@ export async function waitForSetting(
 ): Promise<void> {
   const deadlineMs = performance.now() + SETTING_RELOAD_TIMEOUT_MS;
   for (;;) {
-    const [row] = await connection.query<{ value: string }>(CURRENT_SETTING_SQL, {
-      values: [name],
-      timeoutMs: QUERY_TIMEOUT_MS,
-    });
-    if (row?.value === value) return;
+    const current = await readSetting(connection, name);
+    if (current === value) return;
     if (performance.now() > deadlineMs) {
-      const message = `parameter ${name} is still '${row?.value ?? ''}' after a configuration reload (expected '${value}')`;
+      const message = `parameter ${name} is still '${current ?? ''}' after a configuration reload (expected '${value}')`;
       throw new OperatingError('transient', 'SettingNotInForce', message);
     }
     await sleep(POLL_MS);

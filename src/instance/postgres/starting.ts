@@ -28,7 +28,7 @@ import {
 } from './data-directory';
 import { type InstanceAction } from '../next-action/action';
 import { PERMANENT_STREAMING_FAILURES } from '../next-action/standby-actions';
-import { type ActionDependencies } from '../action-context';
+import { type ActionContext, type ActionDependencies } from '../action-context';
 import {
   clearComparisonResult,
   hasWalComparisonResult,
@@ -84,18 +84,7 @@ async function fetchTimelineHistory(
 }
 
 export async function startStandby(
-  context: ActionDependencies<
-    | 'archive'
-    | 'backups'
-    | 'environment'
-    | 'log'
-    | 'machine'
-    | 'postgres'
-    | 'diskSpace'
-    | 'secrets'
-    | 'state'
-    | 'walConsistency'
-  >,
+  context: ActionContext,
   { upstream, isAligned }: Extract<InstanceAction, { kind: 'start-standby' }>,
   signal: AbortSignal,
 ): Promise<void> {

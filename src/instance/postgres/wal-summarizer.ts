@@ -19,7 +19,7 @@ import { type Worker } from '../workers/worker';
 
 export interface WalSummarizerControllerOptions {
   readonly directory: string;
-  readonly majorVersion: number;
+  readonly machine: { readonly majorVersion: number };
   readonly postgres: Pick<LocalPostgres, 'connection' | 'report' | 'reload'>;
   readonly log: Log;
 }
@@ -96,7 +96,7 @@ export class WalSummarizerController implements Worker {
   }
 
   get #hasSummaries(): boolean {
-    return this.#options.majorVersion >= FIRST_VERSION;
+    return this.#options.machine.majorVersion >= FIRST_VERSION;
   }
 
   /** Returns the PID to wake, or null if the promotion will not wait for a summarizer. */

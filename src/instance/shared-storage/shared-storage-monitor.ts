@@ -5,13 +5,13 @@
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { OperatingError } from '../../core/base/errors';
-import { type SharedStorageReport, type AssignedTask } from '../../core/model/protocol';
-import { supportsReflinks } from '../backup/copy-files';
 import {
-  type InstanceComponent,
-  type ComponentReportFields,
-  type AssignmentUpdate,
-} from '../instance-component';
+  type Report,
+  type SharedStorageReport,
+  type AssignedTask,
+} from '../../core/model/protocol';
+import { supportsReflinks } from '../backup/copy-files';
+import { type InstanceComponent, type AssignmentUpdate } from '../instance-component';
 import { dataDirectory, spoolDirectoryPath } from '../volume/volume';
 import { measureDataDirectorySize } from './copy-idle-directory';
 import { type SupervisedWorker } from '../workers/supervised-worker';
@@ -51,7 +51,7 @@ export class SharedStorageMonitor implements InstanceComponent {
     });
   }
 
-  report(): Partial<ComponentReportFields> {
+  report(): Pick<Report, 'shared'> {
     return this.#lastReport === null ? {} : { shared: this.#lastReport };
   }
 

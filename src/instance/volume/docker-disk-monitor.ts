@@ -2,22 +2,23 @@
 import { readFile, statfs } from 'node:fs/promises';
 import { classifyVolumeSpace } from '../../core/model/disk-space';
 import { FILE_ON_DOCKER_DISK, parseMountLayout } from '../../core/swarm/storage/mount-table';
+import { type Report } from '../../core/model/protocol';
 import { type VolumeSpace } from '../../core/model/types/storage';
 import { type InstanceEnvironment } from '../environment';
-import { type ComponentReportFields, type InstanceComponent } from '../instance-component';
+import { type InstanceComponent } from '../instance-component';
 import { type Worker } from '../workers/worker';
 
 export class DockerDiskMonitor implements Worker, InstanceComponent {
   readonly name = 'docker-disk';
   readonly intervalMs = 5000;
   readonly #environment: InstanceEnvironment;
-  #report: Partial<ComponentReportFields> = {};
+  #report: Pick<Report, 'dockerDisk' | 'isOffSiteVolumeLocal'> = {};
 
   constructor(environment: InstanceEnvironment) {
     this.#environment = environment;
   }
 
-  report(): Partial<ComponentReportFields> {
+  report(): Pick<Report, 'dockerDisk' | 'isOffSiteVolumeLocal'> {
     return this.#report;
   }
 

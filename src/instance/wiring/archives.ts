@@ -14,7 +14,7 @@ import { scratchRootDirectory } from '../restore/scratch-copy';
 import { ScratchRestoreRunner } from '../restore/scratch-restores';
 import { WalSegmentSwitcher } from '../restore/wal-switcher';
 import { RestoreMonitor } from '../restore/restore-monitor';
-import { dataDirectory, hasRewindMarker, spoolDirectoryPath } from '../volume/volume';
+import { hasRewindMarker, spoolDirectoryPath } from '../volume/volume';
 import { prepareForRestore } from '../postgres/starting';
 import { OffSiteRecall } from '../off-site/recall';
 import { type BaseDependencies } from './dependencies';
@@ -30,25 +30,23 @@ export interface Archives {
 
 export type Dependencies = BaseDependencies & Archives;
 
+export interface InstanceDependencies extends Dependencies {
+  readonly state: LocalState;
+  /** Called whenever a component's state may have changed. */
+  readonly onChange: () => void;
+}
+
 /** Creates the components that use the archive volume. */
-export async function openArchives({
-  environment,
-  machine,
-  programs,
-  metrics,
-  peers,
-  supervisor,
-  log,
-}: BaseDependencies): Promise<Archives> {
+export async function openArchives(base: BaseDependencies): Promise<Archives> {
+  const { environment, directory, machine, programs, metrics, peers, supervisor, log } = base;
   const { archiveVolume, dataVolume, binDirectory, runDirectory } = environment;
   const archive: Archive = new Archive({
     volume: archiveVolume,
     socket: machine.wal.socket,
-    walDirectory: join(dataDirectory(dataVolume), 'pg_wal'),
+    walDirectory: join(directory, 'pg_wal'),
     isWalUnusable: () => hasRewindMarker(dataVolume),
     spoolDirectory: spoolDirectoryPath(dataVolume),
-    readControl: async () =>
-      await readControlDataWithEndLsn(dataDirectory(dataVolume), binDirectory),
+    readControl: async () => await readControlDataWithEndLsn(directory, binDirectory),
     peers,
     backups: () => selectVerifiedBackups(backups.listed),
     meter: metrics,
@@ -68,7 +66,7 @@ export async function openArchives({
     recall,
     machine,
     volume: archiveVolume,
-    dataDirectory: dataDirectory(dataVolume),
+    dataDirectory: directory,
     binDirectory,
     peers,
     wal: archive,
@@ -111,29 +109,20 @@ export async function closeArchives(archives: Archives): Promise<void> {
 
 /** Starts the archive's workers, and returns the restore monitor, which is not yet started. */
 export function connectArchives(
-  dependencies: Dependencies,
-  postgres: LocalPostgres,
-  state: LocalState,
-  onChange: () => void,
+  context: InstanceDependencies & { readonly postgres: LocalPostgres },
 ): RestoreMonitor {
-  const { environment, keys, archive, backups, recall, scratchRestores, supervisor, log } =
-    dependencies;
-  const restored = (): string | null => state.values.markers.restored;
-  startArchiveWorkers(archive, supervisor, () => findWalEndToArchive({ postgres, state }));
-  const unreachedRestoreId = (): string | null => state.values.unreachedRestoreId;
+  const { environment, secrets, archive, scratchRestores, postgres, state } = context;
+  startArchiveWorkers(archive, context.supervisor, () => findWalEndToArchive(context));
   const upstream = (): Upstream | null => state.values.upstream;
-  const password = (): string => keys.replication;
-  const present = new WalSegmentSwitcher({ archive, postgres, upstream, password, log });
+  const password = (): string => secrets.replication;
+  const present = new WalSegmentSwitcher({ ...context, upstream, password });
   scratchRestores.setWalSwitcher(present);
   archive.switchWal = async () => await present.trySwitch();
   return new RestoreMonitor({
-    archive,
+    ...context,
     present,
-    backups,
-    log,
-    recall,
     freeSpace: () => scratchRestores.giveUp('a restore needs the disk space'),
-    ensureArchiveOpen: async () => await prepareForRestore({ ...dependencies, state }),
+    ensureArchiveOpen: async () => await prepareForRestore(context),
     reachedPositions: () => {
       const { assignment, reachedPositions } = state.values;
       const timeline = assignment?.replacementVolume?.timeline ?? 1;
@@ -142,15 +131,13 @@ export function connectArchives(
         ...reachedPositions.filter((each) => each.timeline === timeline),
       ];
     },
-    postgres,
-    archiveRemainingWal: () => archiveRemainingWal({ archive, environment, postgres }),
+    archiveRemainingWal: () => archiveRemainingWal(context),
     isStarting: () =>
       state.values.assignment?.task.kind === 'primary' &&
       state.values.problem === null &&
       ['stopped', 'starting'].includes(postgres.report.state),
-    restored,
-    unreachedRestoreId,
-    onChange,
+    restored: () => state.values.markers.restored,
+    unreachedRestoreId: () => state.values.unreachedRestoreId,
     binDirectory: environment.binDirectory,
     volume: environment.dataVolume,
     scratch: scratchRootDirectory(environment.archiveVolume),

@@ -21,7 +21,9 @@ import { Probes } from '../probes';
 
 export interface BaseDependencies {
   readonly environment: InstanceEnvironment;
-  readonly keys: ClusterKeys;
+  /** The data directory. */
+  readonly directory: string;
+  readonly secrets: ClusterKeys;
   readonly machine: ServerEnvironment;
   readonly programs: InstalledPrograms;
   readonly metrics: InstanceMetrics;
@@ -58,28 +60,24 @@ export async function startUp(variables: NodeJS.ProcessEnv): Promise<Startup> {
     },
   };
   const { volume, persisted } = await inspectDataVolume(environment, log);
-  if (volume.kind === 'tagged') await programs.selectFor(dataDirectory(environment.dataVolume));
+  const directory = dataDirectory(environment.dataVolume);
+  if (volume.kind === 'tagged') await programs.selectFor(directory);
   log.info('Instance manager started', { volume: volume.kind, postgres: machine.majorVersion });
-  const metrics = new InstanceMetrics(environment);
-  const peers = new PeerClient({ cluster, key: keys.controls, port: environment.peerPort });
-  const ownAddress = new LocalAddressResolver();
-  const superusers = new SuperuserAccess({ address: machine, secrets: keys, log });
-  const endpoints = new EndpointCoordinator(keys.controls.map(deriveEndpointKey), log);
-  const probes = new Probes();
   const base = {
     environment,
-    keys,
+    directory,
+    secrets: keys,
     machine,
     programs,
     certificate,
-    peers,
-    metrics,
-    ownAddress,
-    endpoints,
-    superusers,
+    peers: new PeerClient({ cluster, key: keys.controls, port: environment.peerPort }),
+    metrics: new InstanceMetrics(environment),
+    ownAddress: new LocalAddressResolver(),
+    endpoints: new EndpointCoordinator(keys.controls.map(deriveEndpointKey), log),
+    superusers: new SuperuserAccess({ address: machine, secrets: keys, log }),
     supervisor,
     log,
-    probes,
+    probes: new Probes(),
   };
   return { base, volume, persisted };
 }

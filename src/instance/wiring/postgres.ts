@@ -1,34 +1,27 @@
-/** Wires up PostgreSQL, its monitors and reconcilers, and its watchdog. */
+/** Wires up PostgreSQL, its monitors and its watchdog. */
 import {
   buildRouteReport,
   createClosureTracker,
   createStalenessTracker,
   createProxyReporter,
 } from '../endpoint-report';
-import { DatabaseInspector } from '../postgres/database-inspector';
 import { startWatchdog, type Watchdog } from '../lease/watchdog';
 import { LocalPostgres } from '../postgres/local-postgres';
-import { type LocalState } from '../local-state';
-import { DeclaredObjectsReconciler } from '../postgres/declared-objects-reconciler';
-import { holdSubscriptions, LogicalReplicationReconciler } from '../postgres/logical-reconciler';
+import { holdSubscriptions } from '../postgres/logical-reconciler';
 import { DiskSpaceMonitor } from '../volume/disk-space-monitor';
-import { StandbyMonitor } from '../manual-runs/standby-monitor';
-import { ParameterLimitsMonitor } from '../postgres/limits-monitor';
-import { ConsistencyPointMonitor } from '../rejoin/consistency-point';
 import { WalConsistencyMonitor } from '../postgres/wal-consistency-monitor';
 import { allowSuperuserLogins, loadPoolerAddresses } from '../postgres/configuration';
 import { PoolerAdmission } from '../pooler-admission';
 import { WalSummarizerController } from '../postgres/wal-summarizer';
 import { hasNoDataDirectory } from '../../core/swarm/servers/lost-volume';
 import { isVolumeRejected } from '../volume/startup';
-import { dataDirectory, probeFilePath } from '../volume/volume';
+import { probeFilePath } from '../volume/volume';
 import { isDiskHung } from '../../core/swarm/servers/disk-health';
 import { createWriteProbe } from '../../adapters/write-probe';
 import { DiskHealthMonitor } from '../volume/disk-health-monitor';
-import { type Worker } from '../workers/worker';
-import { type Dependencies } from './archives';
+import { type InstanceDependencies } from './archives';
 
-export interface MonitoredPostgres {
+export interface MonitoredPostgres extends InstanceDependencies {
   readonly postgres: LocalPostgres;
   readonly diskHealth: DiskHealthMonitor;
   readonly diskSpace: DiskSpaceMonitor;
@@ -37,74 +30,44 @@ export interface MonitoredPostgres {
 }
 
 /** Creates PostgreSQL and its monitors. Of these, only the disk health monitor is started. */
-export function wirePostgres(
-  dependencies: Dependencies,
-  state: LocalState,
-  onChange: () => void,
-): MonitoredPostgres {
-  const {
-    environment,
-    keys: secrets,
-    machine,
-    archive,
-    certificate,
-    supervisor,
-    log,
-  } = dependencies;
-  const directory = dataDirectory(environment.dataVolume);
+export function wirePostgres(dependencies: InstanceDependencies): MonitoredPostgres {
+  const { environment, archive, endpoints, supervisor, state, log } = dependencies;
   const diskHealth: DiskHealthMonitor = new DiskHealthMonitor({
+    ...dependencies,
     probe: createWriteProbe(probeFilePath(environment.dataVolume)),
     postgres: () => postgres.report,
-    log,
-    onChange,
   });
   const { volume } = state.values;
   if (!isVolumeRejected(volume) || hasNoDataDirectory(volume)) supervisor.start(diskHealth);
-  const postgres = createPostgres(dependencies, state, diskHealth, onChange);
-  certificate.startRenewal(supervisor, async () => await postgres.reload());
-  dependencies.superusers.setHbaUpdater(async () => {
-    await allowSuperuserLogins({ environment, postgres, state });
-  });
-  dependencies.endpoints.setAdmission(
+  const postgres = createPostgres(dependencies, diskHealth);
+  const context = { ...dependencies, postgres, diskHealth };
+  context.certificate.startRenewal(supervisor, async () => await postgres.reload());
+  context.superusers.setHbaUpdater(async () => await allowSuperuserLogins(context));
+  endpoints.setAdmission(
     new PoolerAdmission({
-      remember: (poolerAddresses) => {
-        if (poolerAddresses.join() !== state.values.poolerAddresses.join()) {
-          state.set({ poolerAddresses });
-        }
-      },
-      load: async () => await loadPoolerAddresses({ environment, postgres, state }),
+      remember: (poolerAddresses) => state.set({ poolerAddresses }),
+      load: async () => await loadPoolerAddresses(context),
       log,
     }),
   );
-  reportRoutes(dependencies, postgres, state);
-  const diskSpace = new DiskSpaceMonitor({
-    volume: environment.dataVolume,
-    postgres,
-    walPilingUp: () => archive.monitor.walBacklogGrowthRate,
-    log,
-    onChange,
-  });
-  const summaries = new WalSummarizerController({
-    directory,
-    postgres,
-    log,
-    get majorVersion() {
-      return machine.majorVersion;
-    },
-  });
-  const walConsistency = new WalConsistencyMonitor({ environment, secrets, postgres, state, log });
-  return { postgres, diskHealth, diskSpace, summaries, walConsistency };
+  reportRoutes(dependencies, postgres);
+  const walPilingUp = (): number | null => archive.monitor.walBacklogGrowthRate;
+  return {
+    ...context,
+    diskSpace: new DiskSpaceMonitor({ ...context, volume: environment.dataVolume, walPilingUp }),
+    summaries: new WalSummarizerController(context),
+    walConsistency: new WalConsistencyMonitor(context),
+  };
 }
 
 function createPostgres(
-  { environment, machine, archive, endpoints, metrics, log }: Dependencies,
-  state: LocalState,
+  dependencies: InstanceDependencies,
   diskHealth: DiskHealthMonitor,
-  onChange: () => void,
 ): LocalPostgres {
+  const { environment, directory, machine, archive, endpoints, metrics, state, log } = dependencies;
   const { binDirectory, startTimeoutMs } = environment;
   const postgres = new LocalPostgres({
-    directory: dataDirectory(environment.dataVolume),
+    directory,
     binDirectory,
     address: machine,
     startTimeoutMs,
@@ -126,7 +89,7 @@ function createPostgres(
     onChange: () => {
       archive.server.stopping(postgres.report.state === 'stopping');
       endpoints.changed();
-      onChange();
+      dependencies.onChange();
     },
   });
   return postgres;
@@ -134,9 +97,8 @@ function createPostgres(
 
 /** Provides the reports from which the endpoints select their routes. */
 function reportRoutes(
-  { environment, machine, endpoints, ownAddress, certificate }: Dependencies,
+  { environment, machine, endpoints, ownAddress, certificate, state }: InstanceDependencies,
   postgres: LocalPostgres,
-  state: LocalState,
 ): void {
   const { proxySubnet } = environment;
   const reportProxy = createProxyReporter(() =>
@@ -147,10 +109,8 @@ function reportRoutes(
   endpoints.setReportSource(() => {
     const { assignment } = state.values;
     const { settingsApplied } = state.run.values;
-    const isClosed = isClosedToClients(
-      postgres.hasSeenReload ? settingsApplied : null,
-      assignment?.settings,
-    );
+    const loaded = postgres.hasSeenReload ? settingsApplied : null;
+    const isClosed = isClosedToClients(loaded, assignment?.settings);
     return buildRouteReport({
       assignment,
       postgres: postgres.report,
@@ -161,55 +121,16 @@ function reportRoutes(
       isStale: isStale(postgres.report, assignment?.term, performance.now()),
       // A pg_hba.conf that an older version wrote does not admit endpoints to that database.
       hasLookupDatabase: settingsApplied !== null && postgres.details?.hasLookupDatabase === true,
-      proxy: reportProxy(postgres.hasSeenReload ? settingsApplied : null, assignment?.settings),
+      proxy: reportProxy(loaded, assignment?.settings),
     });
   });
 }
 
-/** Creates the workers that inspect the databases and reconcile the declared objects. */
-export function createDatabaseWorkers(
-  { archive, environment, keys: secrets, machine, log }: Dependencies,
-  postgres: LocalPostgres,
-  state: LocalState,
-): readonly Worker[] {
-  const { cluster, binDirectory, secretsDirectory } = environment;
-  const directory = dataDirectory(environment.dataVolume);
-  return [
-    new DatabaseInspector({ state, postgres, address: machine, directory, binDirectory, log }),
-    new ParameterLimitsMonitor({ state, postgres, machine, directory, binDirectory }),
-    new ConsistencyPointMonitor({ environment, log, postgres, secrets, state }),
-    new StandbyMonitor({ archive, postgres, state }),
-    new DeclaredObjectsReconciler({
-      machine,
-      secrets,
-      secretsDirectory,
-      binDirectory,
-      state,
-      postgres,
-      log,
-    }),
-    new LogicalReplicationReconciler({
-      cluster,
-      machine,
-      directory,
-      binDirectory,
-      secretsDirectory,
-      state,
-      postgres,
-      log,
-    }),
-  ];
-}
-
-export function startPostgresWatchdog(
-  { environment, log }: Dependencies,
-  diskHealth: DiskHealthMonitor,
-  state: LocalState,
-  onChange: () => void,
-): Watchdog {
+export function startPostgresWatchdog(context: MonitoredPostgres): Watchdog {
+  const { environment, directory, diskHealth, state, log, onChange } = context;
   return startWatchdog({
     descriptor: environment.watchdogDescriptor,
-    directory: dataDirectory(environment.dataVolume),
+    directory,
     log,
     onEnd: onChange,
     onReady: onChange,

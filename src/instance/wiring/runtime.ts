@@ -1,108 +1,78 @@
-/** Combines PostgreSQL, the archives and migration into the instance's runtime. */
-import { type LocalState } from '../local-state';
+/** Combines PostgreSQL, the archives and the workers into the instance's runtime. */
 import { performAction } from '../perform';
-import { createInstanceComponents } from '../components';
+import { createArchiveComponents, createServerComponents } from '../components';
 import { type InstanceRuntime } from '../ports';
 import { createRolesWorker } from '../postgres/roles';
 import { createIdleArchiveWorker } from '../shared-storage/idle-archive';
 import { SharedStorageMonitor } from '../shared-storage/shared-storage-monitor';
 import { DockerDiskMonitor } from '../volume/docker-disk-monitor';
-import { dataDirectory } from '../volume/volume';
-import { connectArchives, type Dependencies } from './archives';
-import { type BaseDependencies } from './dependencies';
-import { wireMigration } from './migration';
-import { createDatabaseWorkers, startPostgresWatchdog, wirePostgres } from './postgres';
+import { LoadCleaner } from '../backup/load-cleaner';
+import { Importer } from '../import/importer';
+import { UpgradeFollowUpRunner } from '../major-upgrade/follow-up';
+import { createStandbyMonitor } from '../manual-runs/standby-monitor';
+import { DatabaseInspector } from '../postgres/database-inspector';
+import { DeclaredObjectsReconciler } from '../postgres/declared-objects-reconciler';
+import { createParameterLimitsMonitor } from '../postgres/limits-monitor';
+import { LogicalReplicationReconciler } from '../postgres/logical-reconciler';
+import { ConsistencyPointMonitor } from '../rejoin/consistency-point';
 import { RetentionComponent } from '../retention/retention-component';
+import { connectArchives, type InstanceDependencies } from './archives';
+import { startPostgresWatchdog, wirePostgres } from './postgres';
 
 /** Starts the workers and the watchdog, and provides the components and the action handlers. */
-export function assembleRuntime(
-  dependencies: Dependencies,
-  state: LocalState,
-  onChange: () => void,
-): InstanceRuntime {
-  const { environment, keys: secrets, machine, metrics, supervisor, log } = dependencies;
-  const monitored = wirePostgres(dependencies, state, onChange);
-  const { postgres, diskHealth, diskSpace, summaries, walConsistency } = monitored;
-  const restoreMonitor = connectArchives(dependencies, postgres, state, onChange);
-  const { importer, loads, startUpgradeFollowUp } = wireMigration(
-    dependencies,
-    monitored,
-    state,
-    onChange,
-  );
+export function assembleRuntime(dependencies: InstanceDependencies): InstanceRuntime {
+  const monitored = wirePostgres(dependencies);
+  const restoreMonitor = connectArchives(monitored);
+  const context = { ...monitored, restoreMonitor, importer: new Importer(monitored) };
+  const { environment, diskSpace, metrics, supervisor } = context;
+  const { sharedFolder, dataVolume } = environment;
+  const loads = new LoadCleaner({ ...context, space: () => diskSpace.report() });
   const probes = dependencies.probes.start(supervisor, {
+    ...context,
     otherFindings: () => loads.findings(),
-    environment,
-    state,
-    postgres,
-    machine,
-    directory: dataDirectory(environment.dataVolume),
-    log,
     onSample: (each) => metrics.sampled(each),
   });
   const dockerDisk = new DockerDiskMonitor(environment);
   for (const worker of [
     diskSpace,
     dockerDisk,
-    summaries,
-    walConsistency,
+    context.summaries,
+    context.walConsistency,
     restoreMonitor,
     loads,
-    createRolesWorker({ machine, secrets, state, postgres }),
-    ...(environment.sharedFolder === null
-      ? []
-      : [createIdleArchiveWorker({ ...dependencies, state })]),
-    ...createDatabaseWorkers(dependencies, postgres, state),
+    createRolesWorker(context),
+    ...(sharedFolder === null ? [] : [createIdleArchiveWorker(context)]),
+    new DatabaseInspector(context),
+    createParameterLimitsMonitor(context),
+    new ConsistencyPointMonitor(context),
+    createStandbyMonitor(context),
+    new DeclaredObjectsReconciler(context),
+    new LogicalReplicationReconciler(context),
   ]) {
     supervisor.start(worker);
   }
-  const { archive, backups, endpoints, programs, peers } = dependencies;
-  const context = {
-    environment,
-    secrets,
-    machine,
-    postgres,
-    diskSpace,
-    archive,
-    backups,
-    restoreMonitor,
-    summaries,
-    walConsistency,
-    endpoints,
-    importer,
-    programs,
-    peers,
-    state,
-    log,
-  };
-  const retention = new RetentionComponent({ ...dependencies, ...monitored, state });
+  const retention = new RetentionComponent(context);
+  const shared =
+    sharedFolder === null
+      ? []
+      : [new SharedStorageMonitor({ ...context, sharedFolder, dataVolume })];
+  const upgrades = new UpgradeFollowUpRunner(context, supervisor, retention.earlierArchives);
   return {
-    postgres,
-    others: createInstanceComponents({
-      ...dependencies,
-      ...monitored,
-      ...createSharedStorageMonitor(dependencies, onChange),
-      state,
-      restoreMonitor,
-      importer,
-      probes,
+    postgres: context.postgres,
+    others: [
+      ...shared,
+      ...createServerComponents(context),
       dockerDisk,
-      retention,
-      upgrades: startUpgradeFollowUp(retention.earlierArchives),
-    }),
-    watchdog: startPostgresWatchdog(dependencies, diskHealth, state, onChange),
+      context.importer,
+      upgrades,
+      ...probes,
+      ...createArchiveComponents(context, retention),
+      {
+        report: () => restoreMonitor.report(),
+        follow: ({ assignment }) => restoreMonitor.follow(assignment),
+      },
+    ],
+    watchdog: startPostgresWatchdog(context),
     perform: async (action, signal) => await performAction(context, action, signal),
   };
 }
-
-/**
- * Creates the shared storage monitor. Returns an empty object if the server uses node-local
- * storage.
- */
-const createSharedStorageMonitor = (
-  { environment: { sharedFolder, dataVolume }, supervisor }: BaseDependencies,
-  onChange: () => void,
-): { readonly shared?: SharedStorageMonitor } =>
-  sharedFolder === null
-    ? {}
-    : { shared: new SharedStorageMonitor({ sharedFolder, dataVolume, supervisor, onChange }) };

@@ -32,7 +32,7 @@ describe('promotion preparation', () => {
       });
       const row = { isOn: true, pid: PID, readLsn: '0/3000000', walLsn: '0/3000000', timelines: 1 };
       const postgres = { connection: { query: async () => await Promise.resolve([row]) } };
-      const options = { directory: '/nowhere', majorVersion: 17, log };
+      const options = { directory: '/nowhere', machine: { majorVersion: 17 }, log };
       summaries = new WalSummarizerController({ ...options, postgres: postgres as never });
     });
     afterEach(() => sandbox.restore());

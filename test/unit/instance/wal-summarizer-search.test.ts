@@ -49,7 +49,7 @@ describe('re-enabling the WAL summarizer', () => {
     };
     controller = new WalSummarizerController({
       directory,
-      majorVersion: 17,
+      machine: { majorVersion: 17 },
       postgres: postgres as never,
       log: createLogger({ silent: true }),
     });
