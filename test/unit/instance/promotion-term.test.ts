@@ -19,7 +19,7 @@ describe('a server that fails during its promotion', () => {
     const context = {
       environment: { dataVolume },
       postgres: { report: { state: 'standby', timeline: 2 } },
-      archive: { whilePromoting: () => Promise.reject(failure) },
+      archive: { server: { whilePromoting: () => Promise.reject(failure) } },
       state: {
         values: { assignment: { term: 3, task: { kind: 'primary' } } },
         set: () => undefined,

@@ -10,6 +10,7 @@ import { type ActionContext } from '../../../../src/instance/action-context';
 import { saveFallbackSettings } from '../../../../src/instance/postgres/data-directory';
 import { startPostgres } from '../../../../src/instance/postgres/starting';
 import { dataDirectory } from '../../../../src/instance/volume/volume';
+import { RunState } from '../../../../src/instance/run-state';
 
 const MACHINE = {
   ...{ server: 'pg1', majorVersion: 17, port: 5432, volumeBytes: 1024 ** 4 },
@@ -74,7 +75,7 @@ describe('a start after an aborted one', () => {
             ...{
               database: { systemIdentifier: '1', segmentBytes: 1024 ** 2 },
               prepare: ignore,
-              withhold: ignore,
+              server: { withhold: ignore },
             },
             manualPromotions: { expectRole: () => (expectations += 1) },
           },
@@ -88,7 +89,7 @@ describe('a start after an aborted one', () => {
           log: { warn: ignore, info: ignore },
           machine: MACHINE,
           postgres: { report: { state: 'stopped', control: { systemIdentifier: '1' } }, start },
-          state: { values, set, recordRestart: ignore },
+          state: { values, set, recordRestart: ignore, beginRun: () => new RunState(ignore) },
         } as unknown as ActionContext;
 
         const failure = await startPostgres(context, controller.signal).catch(String);
