@@ -23,7 +23,7 @@ import { mayHaveWrongVisibilityMaps } from '../../core/backups/incremental-defec
 import { parseTarArchivePath } from '../../core/backups/tar-archives';
 import { verifyFileChecksum } from './checksums';
 import { compareWithManifest } from './verify-contents';
-import { STANDBY_RECORD_FILE } from '../manual-runs/standby-record';
+import { STANDBY_RECORD } from '../../adapters/stored/manual-runs';
 
 export interface UnpackBackupOptions {
   /** The directory that contains the PostgreSQL binaries. If empty, they are looked up in PATH. */
@@ -51,7 +51,7 @@ export const EXTRACTED_LINK = 'extracted';
  * Signal files to remove after unpacking. A backup of a standby contains `standby.signal`, but the
  * caller must choose the recovery mode.
  */
-const SIGNALS = ['standby.signal', 'recovery.signal', STANDBY_RECORD_FILE];
+const SIGNALS = ['standby.signal', 'recovery.signal', STANDBY_RECORD.name];
 
 /**
  * Creates the data directory `destination`, which must not exist. It is built as

@@ -20,15 +20,10 @@ import {
   readHistoryText,
   readManualPromotion,
   recordManualPromotion,
-  type ManualPromotion,
 } from './manual-timeline';
 import { findNewestWalTimeline } from '../archive/remaining-wal';
-import {
-  readStandbyRecord,
-  removeStandbyRecord,
-  writeStandbyRecord,
-  type StandbyRecord,
-} from './standby-record';
+import { readStandbyRecord, removeStandbyRecord, writeStandbyRecord } from './standby-record';
+import { type ManualPromotion, type StandbyRecord } from '../../adapters/stored/manual-runs';
 
 export interface ManualPromotionGuardOptions {
   readonly walDirectory: string;

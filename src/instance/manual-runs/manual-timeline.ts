@@ -2,43 +2,26 @@
  * The marker of a standby that has run as a primary without pgswarm. It is in the data directory, so a
  * rewind or reclone removes it.
  */
-import { join } from 'node:path';
-import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
+import { dirname, join } from 'node:path';
+import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
 import { type Lsn } from '../../core/postgres/lsn';
 import { type ControlData } from '../../core/model/protocol';
 import { isInTimelineHistory, timelineHistoryFileName } from '../../core/postgres/timelines';
 import { type TimelineHistoryEntry, type WalPosition } from '../../core/postgres/replication-types';
-
-export interface ManualPromotion {
-  readonly timeline: number;
-  /** Where the server left the cluster's WAL, if it did so without starting a new timeline. */
-  readonly fromLsn?: Lsn;
-  /** Set if the server may only have run as a standby. A comparison with its upstream decides that. */
-  readonly isUnverified?: true;
-}
-
-const UNVERIFIED = 'unverified';
+import { type ManualPromotion, MANUAL_PROMOTION } from '../../adapters/stored/manual-runs';
 
 export const manualPromotionMarkerPath = (walDirectory: string): string =>
-  join(walDirectory, '..', 'pgswarm-manual-promotion');
+  join(walDirectory, '..', MANUAL_PROMOTION.name);
 
 export async function readManualPromotion(walDirectory: string): Promise<ManualPromotion | null> {
-  const text = await readTextFileIfExists(manualPromotionMarkerPath(walDirectory));
-  if (text === null) return null;
-  const [timeline, fromLsn, flag] = text.trim().split(' ');
-  return {
-    timeline: Number(timeline),
-    ...(fromLsn === undefined ? {} : { fromLsn }),
-    ...(flag === UNVERIFIED ? { isUnverified: true } : {}),
-  };
+  return await MANUAL_PROMOTION.read(dirname(walDirectory));
 }
 
 export async function recordManualPromotion(
   walDirectory: string,
-  { timeline, fromLsn, isUnverified }: ManualPromotion,
+  promotion: ManualPromotion,
 ): Promise<void> {
-  const fields = [timeline, fromLsn ?? [], isUnverified === true ? UNVERIFIED : []].flat();
-  await writeFileDurably(manualPromotionMarkerPath(walDirectory), `${fields.join(' ')}\n`);
+  await MANUAL_PROMOTION.write(dirname(walDirectory), promotion);
 }
 
 export const readManualTimeline = async (walDirectory: string): Promise<number | null> =>

@@ -1,21 +1,8 @@
 /** The evidence that pgswarm last ran a data directory as a standby. */
 import { dirname, join } from 'node:path';
-import {
-  readTextFileIfExists,
-  removeFileDurably,
-  writeFileDurably,
-} from '../../adapters/postgres/durable-files';
-import { type WalPosition } from '../../core/postgres/replication-types';
+import { removeFileDurably } from '../../adapters/postgres/durable-files';
 import { readVolumeMarkers } from '../volume/volume';
-
-export const STANDBY_RECORD_FILE = 'pgswarm-standby';
-
-export interface StandbyRecord {
-  /** Where the standby was last seen in recovery, or null if it has not been yet. */
-  readonly position: WalPosition | null;
-  /** Whether the standby shut down cleanly at `position`, and pgswarm has not started it since. */
-  readonly isStopped: boolean;
-}
+import { STANDBY_RECORD, type StandbyRecord } from '../../adapters/stored/manual-runs';
 
 /** Earlier releases leave the record behind when they promote, but they do change this term. */
 async function readLastPrimaryTerm(directory: string): Promise<number> {
@@ -24,25 +11,15 @@ async function readLastPrimaryTerm(directory: string): Promise<number> {
 }
 
 export async function readStandbyRecord(directory: string): Promise<StandbyRecord | null> {
-  const text = await readTextFileIfExists(join(directory, STANDBY_RECORD_FILE));
-  if (text === null) return null;
-  const [term, timeline, lsn, flag] = text.trim().split(' ');
-  if (Number(term) !== (await readLastPrimaryTerm(directory))) return null;
-  return {
-    position: lsn === undefined ? null : { timeline: Number(timeline), lsn },
-    isStopped: flag === 'stopped',
-  };
+  const stored = await STANDBY_RECORD.read(directory);
+  if (stored === null) return null;
+  const { term, ...record } = stored;
+  return term === (await readLastPrimaryTerm(directory)) ? record : null;
 }
 
-export async function writeStandbyRecord(
-  directory: string,
-  { position, isStopped }: StandbyRecord,
-): Promise<void> {
-  const fields =
-    position === null ? [] : [position.timeline, position.lsn, isStopped ? 'stopped' : 'started'];
-  const text = [await readLastPrimaryTerm(directory), ...fields].join(' ');
-  await writeFileDurably(join(directory, STANDBY_RECORD_FILE), `${text}\n`);
+export async function writeStandbyRecord(directory: string, record: StandbyRecord): Promise<void> {
+  await STANDBY_RECORD.write(directory, { ...record, term: await readLastPrimaryTerm(directory) });
 }
 
 export const removeStandbyRecord = async (directory: string): Promise<void> =>
-  await removeFileDurably(join(directory, STANDBY_RECORD_FILE));
+  await removeFileDurably(join(directory, STANDBY_RECORD.name));

@@ -24,7 +24,7 @@ import { type Lsn } from '../../core/postgres/lsn';
 import { hasReached, positionAt } from '../../core/postgres/position';
 import { type ControlData } from '../../core/model/protocol';
 import { type Upstream } from '../../core/postgres/replication-types';
-import { readManualPromotion, type ManualPromotion } from '../manual-runs/manual-timeline';
+import { readManualPromotion } from '../manual-runs/manual-timeline';
 import { isWalEmptied } from '../archive/remaining-wal';
 import { type InstanceAction } from '../next-action/action';
 import { type ActionDependencies } from '../action-context';
@@ -38,6 +38,7 @@ import {
   type UpstreamContext,
 } from './stray-wal';
 import { recordLosslessRejoin } from './lossless';
+import { type ManualPromotion } from '../../adapters/stored/manual-runs';
 
 /** The WAL of the stopped local server. */
 export interface LocalWalState extends TimelineHistory, Pick<WalDumpSource, 'walDirectory'> {

@@ -22,6 +22,7 @@ import {
   SYNC_OVERRIDE,
 } from '../../../src/adapters/stored/volume-markers';
 import { updateVolumeTag, VOLUME_TAG } from '../../../src/adapters/stored/volume-tag';
+import { MANUAL_PROMOTION, STANDBY_RECORD } from '../../../src/adapters/stored/manual-runs';
 
 const AT = '2026-11-21T18:00:00.000Z';
 const TAG = { cluster: 'orders', server: 'pg1', systemIdentifier: '7', volumeId: 'v1' };
@@ -114,6 +115,25 @@ const ROWS: readonly Row[] = [
     about: 'without loss',
     stored: 'lossless 4\n',
     value: { term: 4, isLossless: true },
+  },
+  {
+    file: STANDBY_RECORD,
+    about: 'without a position',
+    stored: '0\n',
+    value: { term: 0, position: null, isStopped: false },
+  },
+  {
+    file: STANDBY_RECORD,
+    about: 'after a clean shutdown',
+    stored: '4 2 0/60 stopped\n',
+    value: { term: 4, position: { timeline: 2, lsn: '0/60' }, isStopped: true },
+  },
+  { file: MANUAL_PROMOTION, about: 'with a new timeline', stored: '3\n', value: { timeline: 3 } },
+  {
+    file: MANUAL_PROMOTION,
+    about: 'before it is verified',
+    stored: '2 0/60 unverified\n',
+    value: { timeline: 2, fromLsn: '0/60', isUnverified: true },
   },
   { file: STRAY_LSN, about: 'as one line', stored: '0/60\n', value: '0/60' },
   { file: RECLONE_REQUEST, about: 'as one line', stored: 'r6\n', value: 'r6' },
