@@ -103,7 +103,7 @@ export class EndpointCoordinator implements EndpointRoutingPort {
     if (this.#admission !== null) await this.#admitPoolers();
     const { report, digest } = this.#snapshot();
     if (report !== null) {
-      if (status == null) return { report, digest };
+      if (status === null) return { report, digest };
       // An endpoint learns its own address from the first report, and is not admitted before that.
       if (known === null && status.peer === undefined && report.settings.hba !== undefined) {
         return { report: { ...report, serves: 'nothing' }, digest: `${digest}-provisional` };
@@ -137,7 +137,7 @@ export class EndpointCoordinator implements EndpointRoutingPort {
     }
     this.#surveys.delete(survey);
     return endpoints.flatMap(([id, { status }]) =>
-      status == null ? [] : [{ status, clients: survey.lists.get(id) ?? null }],
+      status === null ? [] : [{ status, clients: survey.lists.get(id) ?? null }],
     );
   }
 
@@ -158,12 +158,8 @@ export class EndpointCoordinator implements EndpointRoutingPort {
     await this.#admission?.admit(addresses, (this.#report()?.serves ?? 'nothing') !== 'nothing');
   }
 
-  /** The endpoints' status. It is omitted if an endpoint is too old to send one. */
   report(): { readonly endpoints?: readonly EndpointStatus[] } {
-    const hasOldEndpoint = this.#recent(STATUS_MAX_AGE_MS).some(
-      ({ status }) => status === undefined,
-    );
-    if (hasOldEndpoint || this.#report() === null) return {};
+    if (this.#report() === null) return {};
     return {
       endpoints: this.#announcements().map(
         ({ kind, node, servers, problem, load, hasUnsafeTransactionPooling }) => ({

@@ -130,12 +130,12 @@ export class Keyring {
   }
 
   /**
-   * Synchronous variant of `controlKeys`. If the uid is not cached, starts a lookup in the
-   * background and returns null.
+   * Synchronous variant of `controlKeys`. A follower refreshes the uid in the background, because
+   * the cluster may have been recreated. Returns null if the uid is not cached yet.
    */
   knownControlKeys(cluster: string, knownUid: string | null): readonly Buffer[] | null {
     const uid = knownUid ?? this.#uids.get(cluster)?.uid;
-    if (uid === undefined) void this.#lookUpUid(cluster);
+    if (knownUid === null) void this.#lookUpUid(cluster);
     return uid === undefined ? null : (this.#cachedSecrets(cluster, uid)?.controlKeys ?? null);
   }
 

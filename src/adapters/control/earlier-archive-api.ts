@@ -1,4 +1,4 @@
-/** The part of the peer API that serves the archives of retired systems. Absent before 0.5.0. */
+/** The part of the peer API that serves the archives of retired systems. */
 import { type BackupFileEntry, type BackupFileList } from '../../core/backups/file-list';
 import {
   type EarlierArchiveContents,

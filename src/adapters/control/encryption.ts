@@ -1,7 +1,8 @@
 /**
  * TLS between operators, servers and endpoints. Instead of certificates, it uses pre-shared keys
- * (RFC 8446, section 2.2) derived from the signing keys. Older pgswarm versions use plaintext on
- * the same port; their messages are still signed.
+ * (RFC 8446, section 2.2) derived from the signing keys. Clients send nothing without TLS. The
+ * port also accepts signed plaintext, for the query of 0.5.0 clients, and so that an unsupported
+ * primary keeps its lease.
  */
 import { createHmac } from 'node:crypto';
 import { type Server } from 'node:http';
@@ -18,8 +19,8 @@ const CIPHERS = 'TLS_AES_128_GCM_SHA256:PSK-AES128-GCM-SHA256';
 /** The first byte of a TLS handshake; no HTTP request begins with it. */
 const HANDSHAKE = 0x16;
 /**
- * A client asks at this path, in plaintext, before it sends anything else without TLS. The response is
- * signed, so blocking TLS cannot make a server look like an older one.
+ * After a failed handshake, a 0.5.0 client sends an empty query to this path in plaintext. That makes
+ * an operator load the cluster's key, and the status tells the client to try TLS again.
  */
 export const PLAINTEXT_QUERY_PATH = '/v1/plaintext';
 export const UPGRADE_REQUIRED = 426;
@@ -97,7 +98,7 @@ export const pskAgentOptions = (name: string, key: Buffer): AgentOptions => ({
   keepAlive: true,
 });
 
-/** Whether the error means that the server does not support TLS or does not have the key yet. */
+/** Whether the error means that the server does not have the key, or has not loaded it yet. */
 export function isTlsHandshakeError(error: unknown): boolean {
   const { code = '' } = error as { readonly code?: unknown };
   return typeof code === 'string' && /^(EPROTO$|ERR_SSL_)/.test(code);

@@ -5,7 +5,7 @@
  * peer's name in parallel, in case the container has been replaced, and uses the first signed
  * response from either address.
  */
-import { Readable } from 'node:stream';
+import { type Readable } from 'node:stream';
 import {
   expandHistories,
   type CompactHistories,
@@ -91,8 +91,7 @@ const UPGRADE_BUNDLE_TIMEOUT_MS = 10 * 60_000;
 /** Effectively unlimited. The caller aborts a download that makes no progress. */
 const BACKUP_FILE_TIMEOUT_MS = 24 * 24 * 3_600_000;
 /**
- * The size limit for list responses. Peers older than version 0.3.0 return a backup's entire file
- * list in one response, at about 120 bytes per file.
+ * The size limit for list responses.
  */
 const LIST_BYTES_MAX = 32 * 1024 ** 2;
 
@@ -178,6 +177,7 @@ export class PeerClient {
    * if the peer does not respond.
    */
   async listArchive(peer: string): Promise<ArchivedWalInventory | null> {
+    // A 0.5.0 peer otherwise sends every history in full.
     const body = JSON.stringify({ to: peer, acceptsCompactHistories: true });
     const query = { path: ARCHIVE_LIST_API_PATH, body, timeoutMs: PEER_TIMEOUT_MS };
     const causes: string[] = [];
@@ -233,8 +233,7 @@ export class PeerClient {
   }
 
   /**
-   * Lists the metadata files in a backup on a peer. Peers running older pgswarm versions list every
-   * file in the backup. The caller must validate the result.
+   * Lists the metadata files in a backup on a peer. The caller must validate the result.
    */
   async listBackupFiles(peer: string, id: string, signal: AbortSignal): Promise<unknown> {
     const answer = await this.#requestOne(
@@ -287,19 +286,12 @@ export class PeerClient {
     file: BackupFileRequest | EarlierArchiveRequest,
     signal: AbortSignal,
   ): Promise<Readable> {
-    const { offset = 0 } = file;
     const body = JSON.stringify({ to: peer, ...file });
     const query = { path, body, timeoutMs: BACKUP_FILE_TIMEOUT_MS, signal };
     const [host] = await this.#resolveAddresses(peer);
     if (host === undefined) throw unknownPeerError(peer);
     const answer = await this.#exchange.requestFile({ host, port: this.#port }, query);
-    if (answer.content !== null) {
-      // Peers before version 0.3.0 ignore the offset and send the whole file.
-      const isWhole = (JSON.parse(answer.body) as { offset?: number }).offset === undefined;
-      return isWhole && offset > 0
-        ? Readable.from(skipBytes(answer.content, offset))
-        : answer.content;
-    }
+    if (answer.content !== null) return answer.content;
     throw notAnsweredError(peer, answer.body);
   }
 
@@ -466,15 +458,6 @@ const collectErrorMessages = (error: unknown): readonly string[] =>
   error instanceof AggregateError
     ? error.errors.flatMap(collectErrorMessages)
     : [errorMessage(error)];
-
-async function* skipBytes(chunks: AsyncIterable<Buffer>, count: number): AsyncGenerator<Buffer> {
-  let left = count;
-  for await (const chunk of chunks) {
-    // A skipped chunk yields an empty buffer, so that the reader still sees progress.
-    yield chunk.subarray(left);
-    left = Math.max(0, left - chunk.length);
-  }
-}
 
 function parseInventory(body: string): ArchivedWalInventory | null {
   const inventory = JSON.parse(body) as

@@ -12,7 +12,7 @@
 import { type Server } from 'node:http';
 import { type Readable } from 'node:stream';
 import { compactHistories } from '../../core/backups/archive/compact-histories';
-import { type FileListScope, type BackupFileList } from '../../core/backups/file-list';
+import { type BackupFileList } from '../../core/backups/file-list';
 import { type EndpointClient, type ServerClients } from '../../core/swarm/endpoint/clients';
 import { type ServerRoutingReport } from '../../core/swarm/endpoint/route';
 import { OperatingError } from '../../core/base/errors';
@@ -119,8 +119,8 @@ export interface EndpointRouteRequest {
   readonly isHeld: boolean;
   /** False while the endpoint is still applying the route that follows from `known`. */
   readonly isApplied?: boolean;
-  /** Absent if the endpoint predates 0.3.0, and null if it is malformed. */
-  readonly status?: EndpointAnnouncement | null;
+  /** Null if it is malformed. */
+  readonly status: EndpointAnnouncement | null;
   /** Sent once after a response with `wantsClients`. */
   readonly clients?: readonly EndpointClient[];
 }
@@ -143,7 +143,7 @@ export interface BackupReaderPort {
    * not match `systemIdentifier`.
    */
   ids(systemIdentifier: string): readonly string[];
-  files(id: string, scope: FileListScope): Promise<BackupFileList>;
+  files(id: string, scope: 'metadata'): Promise<BackupFileList>;
   openFile(
     id: string,
     path: string,
@@ -224,7 +224,7 @@ async function handleEndpointRequest(
     known: isString(known) ? known : null,
     isHeld: isHeld === true,
     ...(isApplied === false ? { isApplied } : {}),
-    ...(status === undefined ? {} : { status: parseEndpointAnnouncement(status) }),
+    status: parseEndpointAnnouncement(status),
     ...(isEndpointClientList(clients) ? { clients } : {}),
   };
   return jsonResponse(await endpoints.answer(routeRequest, signal));
@@ -270,15 +270,13 @@ async function routePeerRequest(
     case LEASE_EXTENSION_API_PATH:
       return jsonResponse(onPromise(parsePromiseRequest(payload)));
     case ARCHIVE_LIST_API_PATH:
-      return serveInventory(archive.walInventory(), payload['acceptsCompactHistories'] === true);
+      return serveInventory(archive.walInventory());
     case ARCHIVED_FILE_API_PATH:
       return await serveArchivedFile(archive, payload);
     case BACKUP_LIST_API_PATH:
       return jsonResponse(backups.ids(requireStringField(payload, 'systemIdentifier')));
     case BACKUP_FILE_LIST_API_PATH:
-      return jsonResponse(
-        await backups.files(requireStringField(payload, 'id'), parseScope(payload)),
-      );
+      return jsonResponse(await backups.files(requireStringField(payload, 'id'), 'metadata'));
     case BACKUP_FILE_API_PATH:
       return await serveBackupFile(
         backups,
@@ -317,13 +315,8 @@ function serveDump(onDump: PeerServerPorts['onDump'], request: StreamedDumpReque
   return { ...jsonResponse({}), content: { stream: onDump(request) } };
 }
 
-/** Sends compact histories only on request, because versions before 0.3.0 cannot read them. */
-const serveInventory = (inventory: ArchivedWalInventory | null, isCompact: boolean): JsonResponse =>
-  jsonResponse(
-    inventory !== null && isCompact
-      ? { ...inventory, histories: compactHistories(inventory.histories) }
-      : inventory,
-  );
+const serveInventory = (inventory: ArchivedWalInventory | null): JsonResponse =>
+  jsonResponse(inventory && { ...inventory, histories: compactHistories(inventory.histories) });
 
 async function serveArchivedFile(
   archive: ArchiveReaderPort,
@@ -359,15 +352,9 @@ async function serveBackupFile(
   if (content === null) {
     return errorResponse(404, 'FileUnknown', `Backup ${id} does not contain the file ${path}.`);
   }
+  // Without the offset, a 0.5.0 client assumes that it receives the whole file.
   return { ...jsonResponse({ path, ...(offset === 0 ? {} : { offset }) }), content };
 }
-
-/**
- * Parses the scope of a file list request. Peers older than version 0.3.0 omit `scope` and expect
- * the complete list.
- */
-const parseScope = ({ scope }: Readonly<Record<string, unknown>>): FileListScope =>
-  scope === 'metadata' ? scope : 'all';
 
 function requireStringField(payload: Readonly<Record<string, unknown>>, name: string): string {
   const value = payload[name];

@@ -1,16 +1,11 @@
 /** Sends signed HTTP requests and verifies the signatures of the responses. */
 import { randomBytes } from 'node:crypto';
-import { Agent, request, type IncomingMessage } from 'node:http';
-import { Agent as EncryptedAgent, request as requestEncrypted } from 'node:https';
+import { type IncomingMessage } from 'node:http';
+import { Agent, request } from 'node:https';
 import { type Readable } from 'node:stream';
 import { OperatingError } from '../../core/base/errors';
 import { createClearableTimeoutSignal, runWithTimeout } from '../timeout';
-import {
-  pskAgentOptions,
-  isTlsHandshakeError,
-  PLAINTEXT_QUERY_PATH,
-  UPGRADE_REQUIRED,
-} from './encryption';
+import { pskAgentOptions, isTlsHandshakeError } from './encryption';
 import { type HostPort } from './operator-directory';
 import {
   toKeyList,
@@ -39,26 +34,6 @@ export interface SignedRequestOptions {
 }
 
 const NONCE_BYTES = 16;
-const SIGNATURE_INVALID = 'SignatureInvalid';
-/**
- * How long to wait after falling back to plaintext before trying TLS again. The server may have
- * received the key in the meantime.
- */
-const TLS_RETRY_MS = 10_000;
-/** How long the plaintext fallback stays disabled after an encrypted response is received. */
-const TLS_ONLY_MS = 10_000;
-
-/** A combination of key and transport (TLS or plaintext) to try. */
-interface Transport {
-  readonly key: Buffer;
-  readonly isEncrypted: boolean;
-}
-
-interface LastTransport {
-  readonly transport: Transport;
-  /** Monotonic time of the last encrypted response, or of the last fallback to plaintext. */
-  readonly atMs: number;
-}
 
 /** The default maximum response size. It is large enough for any assignment. */
 const ANSWER_BYTES_MAX = 1024 * 1024;
@@ -82,12 +57,9 @@ type ResponseReader<T> = (response: IncomingMessage, nonce: string, key: Buffer)
 
 export class SignedHttpClient {
   readonly #cluster: string;
-  /** The combinations of key and transport, in order of preference. */
-  readonly #transports: readonly Transport[];
-  readonly #plain = new Agent({ keepAlive: true });
-  readonly #encrypted: ReadonlyMap<Buffer, EncryptedAgent>;
-  /** Maps each address to the key and transport that were last used successfully. */
-  readonly #lastTransports = new Map<string, LastTransport>();
+  readonly #agents: ReadonlyMap<Buffer, Agent>;
+  /** Maps each address to the key that was last used successfully. */
+  readonly #lastKeys = new Map<string, Buffer>();
 
   /**
    * `keys` is ordered newest first. During rotation, a server may have only the old or only the new
@@ -95,12 +67,8 @@ export class SignedHttpClient {
    */
   constructor(cluster: string, keys: SigningKeys) {
     this.#cluster = cluster;
-    const all = toKeyList(keys);
-    this.#transports = [true, false].flatMap((isEncrypted) =>
-      all.map((key) => ({ key, isEncrypted })),
-    );
-    this.#encrypted = new Map(
-      all.map((key) => [key, new EncryptedAgent(pskAgentOptions(cluster, key))]),
+    this.#agents = new Map(
+      toKeyList(keys).map((key) => [key, new Agent(pskAgentOptions(cluster, key))]),
     );
   }
 
@@ -156,8 +124,7 @@ export class SignedHttpClient {
   }
 
   close(): void {
-    this.#plain.destroy();
-    for (const agent of this.#encrypted.values()) agent.destroy();
+    for (const agent of this.#agents.values()) agent.destroy();
   }
 
   async #exchange<T>(
@@ -168,85 +135,39 @@ export class SignedHttpClient {
   ): Promise<T> {
     const nonce = randomBytes(NONCE_BYTES).toString('hex');
     const name = `${endpoint.host}:${endpoint.port}`;
-    const transports = this.#orderTransports(name);
-    const isKnownAsOld = transports.every(({ isEncrypted }) => !isEncrypted);
-    for (const [index, candidate] of transports.entries()) {
+    const last = this.#lastKeys.get(name);
+    const keys = [...this.#agents.keys()].toSorted(
+      (a, b) => Number(b === last) - Number(a === last),
+    );
+    let rejection: unknown;
+    for (const key of keys) {
       try {
-        const way =
-          candidate.isEncrypted || isKnownAsOld
-            ? candidate
-            : await this.#confirmPlaintext(endpoint, candidate, signal);
-        const response = await this.#send(endpoint, { path, body, nonce, signal }, way);
-        const answer = await read(response, nonce, way.key);
-        this.#rememberTransport(name, way);
+        const response = await this.#send(endpoint, { path, body, nonce, signal }, key);
+        const answer = await read(response, nonce, key);
+        this.#lastKeys.set(name, key);
         return answer;
       } catch (error) {
-        if (index === transports.length - 1 || !isTransportRejected(error, candidate)) throw error;
+        // A server that has rejected the key has not processed the request, so a retry is safe.
+        if (!isTlsHandshakeError(error)) throw error;
+        rejection = error;
       }
     }
-    throw new Error('could not sign the request: no key is available');
-  }
-
-  /**
-   * Returns `plain` only for a server before 0.4.0. A later server loads the key to answer the query, so
-   * TLS can then succeed.
-   */
-  async #confirmPlaintext(
-    endpoint: HostPort,
-    plain: Transport,
-    signal: AbortSignal,
-  ): Promise<Transport> {
-    const { key } = plain;
-    const nonce = randomBytes(NONCE_BYTES).toString('hex');
-    const query = { path: PLAINTEXT_QUERY_PATH, body: '{}', nonce, signal };
-    const response = await this.#send(endpoint, query, plain);
-    const body = await readBody(response);
-    const { status } = verifyResponse(response, { endpoint, nonce, body, key });
-    return status === UPGRADE_REQUIRED ? { key, isEncrypted: true } : plain;
-  }
-
-  #rememberTransport(name: string, transport: Transport): void {
-    const before = this.#lastTransports.get(name);
-    const isStillPlaintext = !transport.isEncrypted && before?.transport === transport;
-    const isRetried = isStillPlaintext && performance.now() - before.atMs >= TLS_RETRY_MS;
-    if (!isStillPlaintext || isRetried) {
-      this.#lastTransports.set(name, { transport, atMs: performance.now() });
-    }
-  }
-
-  /**
-   * Returns the combinations of key and transport in the order they should be tried. TLS is
-   * preferred, with plaintext as a fallback for older pgswarm versions. The transport that last
-   * succeeded is used exclusively, but only for a short time, because the server may be upgraded or
-   * its address reassigned.
-   */
-  #orderTransports(name: string): readonly Transport[] {
-    const last = this.#lastTransports.get(name);
-    if (last === undefined) return this.#transports;
-    const ageMs = performance.now() - last.atMs;
-    const [skipsTls, requiresTls] = last.transport.isEncrypted
-      ? [false, ageMs < TLS_ONLY_MS]
-      : [ageMs < TLS_RETRY_MS, false];
-    const transports = this.#transports.filter(
-      ({ isEncrypted }) => !(skipsTls && isEncrypted) && !(requiresTls && !isEncrypted),
-    );
-    const rank = ({ key, isEncrypted }: Transport): number =>
-      Number(!isEncrypted) * 2 + Number(key !== last.transport.key);
-    return transports.toSorted((a, b) => rank(a) - rank(b));
+    const message = `${name} did not accept the cluster's key in the TLS handshake`;
+    throw new OperatingError('refused', 'SignatureInvalid', message, rejection);
   }
 
   async #send(
     { host, port }: HostPort,
     { path, body, nonce, signal }: OutgoingRequest,
-    { key, isEncrypted }: Transport,
+    key: Buffer,
   ): Promise<IncomingMessage> {
     return await new Promise((resolve, reject) => {
-      const outgoing = (isEncrypted ? requestEncrypted : request)({
+      const outgoing = request({
         host,
         port,
         path,
         method: 'POST',
-        agent: isEncrypted ? this.#encrypted.get(key) : this.#plain,
+        agent: this.#agents.get(key),
         signal,
         headers: {
           'content-type': 'application/json',
@@ -264,15 +185,6 @@ export class SignedHttpClient {
   }
 }
 
-/**
- * Whether the server rejected the key or transport. If so, it did not process the request, and a
- * retry is safe.
- */
-const isTransportRejected = (error: unknown, { isEncrypted }: Transport): boolean =>
-  isEncrypted
-    ? isTlsHandshakeError(error)
-    : error instanceof OperatingError && error.code === SIGNATURE_INVALID;
-
 /** Throws if the response signature is invalid. */
 function verifyResponse(
   response: IncomingMessage,
@@ -285,7 +197,7 @@ function verifyResponse(
     return { status, body };
   }
   const message = `${endpoint.host}:${endpoint.port} returned HTTP ${status} without a valid signature`;
-  throw new OperatingError('refused', SIGNATURE_INVALID, message);
+  throw new OperatingError('refused', 'SignatureInvalid', message);
 }
 
 async function readBody(response: IncomingMessage, bytesMax = ANSWER_BYTES_MAX): Promise<string> {

@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { type AddressInfo } from 'node:net';
+import { enablePskTls } from '../../../src/adapters/control/encryption';
 import {
   signatureMatches,
   NONCE_HEADER,
@@ -42,6 +43,7 @@ export class FakeLeader {
     this.#cluster = cluster;
     this.key = key;
     this.#settings = settings;
+    enablePskTls(this.#server, () => key);
   }
 
   async listen(): Promise<number> {

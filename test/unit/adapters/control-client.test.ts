@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { expect } from 'chai';
-import { PLAINTEXT_QUERY_PATH } from '../../../src/adapters/control/encryption';
+import { enablePskTls } from '../../../src/adapters/control/encryption';
 import { ControlClient } from '../../../src/adapters/control/client';
 import {
   signatureMatches,
@@ -38,7 +38,7 @@ class FakeOperator {
       request.on('end', () => {
         const nonce = String(request.headers[NONCE_HEADER]);
         const path = request.url ?? '';
-        if (path !== PLAINTEXT_QUERY_PATH) this.asked += 1;
+        this.asked += 1;
         const expected = signRequest(KEY, { method: 'POST', path, nonce, body });
         const isSigned = signatureMatches(expected, String(request.headers[SIGNATURE_HEADER]));
         const [status, answer] = isSigned ? this.#answer() : [401, ''];
@@ -49,6 +49,7 @@ class FakeOperator {
         void after.then(() => response.writeHead(status).end(answer));
       });
     });
+    enablePskTls(this.#server, () => KEY);
   }
 
   async listen(): Promise<this> {

@@ -1,8 +1,7 @@
 import { expect } from 'chai';
-import { useFakeTimers } from 'sinon';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { createServer, request, type IncomingMessage, type Server } from 'node:http';
+import { request, type IncomingMessage, type Server } from 'node:http';
 import { connect, createServer as createProxy, type AddressInfo, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -15,7 +14,6 @@ import {
   CLUSTER_HEADER,
   NONCE_HEADER,
   SIGNATURE_HEADER,
-  signResponse,
   signRequest,
 } from '../../../src/adapters/control/signing';
 import { OperatingError } from '../../../src/core/base/errors';
@@ -281,11 +279,25 @@ describe("the operator's control API", () => {
       expect(reports).to.deep.equal([]);
     });
 
-    it('is used even if the server has to load the key first', async () => {
+    const sendPlaintext = async (path: string, body: string): Promise<number> => {
+      const signature = signRequest(ordersKey, { method: 'POST', path, nonce: 'n', body });
+      const headers = {
+        [CLUSTER_HEADER]: 'orders',
+        [NONCE_HEADER]: 'n',
+        [SIGNATURE_HEADER]: signature,
+      };
+      const url = `http://${endpoint.host}:${endpoint.port}${path}`;
+      return (await fetch(url, { method: 'POST', headers, body })).status;
+    };
+
+    it('succeeds once the query of a 0.5.0 client has made the server load the key', async () => {
       isKnown = false;
+      expect(await sendPlaintext('/v1/plaintext', '{}')).to.equal(426);
       expect((await tell(as('orders', ordersKey))).status).to.equal(200);
-      expect(reports).to.have.length(1);
-      expect(line.heard()).not.to.match(/pg1|term/);
+    });
+
+    it('is not required for a heartbeat, so that an unsupported primary keeps its lease', async () => {
+      expect(await sendPlaintext('/v1/heartbeat', JSON.stringify(report))).to.equal(200);
     });
 
     it('cannot be avoided by blocking TLS', async () => {
@@ -296,50 +308,6 @@ describe("the operator's control API", () => {
       }
       expect(reports).to.deep.equal([]);
       expect(line.heard()).not.to.match(/pg1|term/);
-    });
-
-    describe('with a server that has no TLS', () => {
-      let old: Server;
-      let paths: string[];
-      let key: Buffer;
-      const tellOld = async (exchange: SignedHttpClient): Promise<number> => {
-        const at = { host: '127.0.0.1', port: (old.address() as AddressInfo).port };
-        return (await exchange.request(at, ask('/v1/heartbeat', report))).status;
-      };
-
-      beforeEach(async () => {
-        [paths, key] = [[], ordersKey];
-        old = createServer(({ url = '', headers }, response) => {
-          paths.push(url);
-          const status = url === '/v1/heartbeat' ? 200 : 404;
-          const signature = signResponse(key, String(headers[NONCE_HEADER]), status, '{}');
-          response.writeHead(status, { [SIGNATURE_HEADER]: signature }).end('{}');
-        }).listen(0, '127.0.0.1');
-        await once(old, 'listening');
-      });
-      afterEach(() => old.close().closeAllConnections());
-
-      it('falls back to plaintext, and asks again after ten seconds', async () => {
-        const clock = useFakeTimers({ toFake: ['performance'] });
-        try {
-          const exchange = as('orders', ordersKey);
-          for (const ms of [0, 6000, 6000]) {
-            clock.tick(ms);
-            expect(await tellOld(exchange)).to.equal(200);
-          }
-          const [query, request] = ['/v1/plaintext', '/v1/heartbeat'];
-          expect(paths).to.eql([query, request, request, query, request]);
-        } finally {
-          clock.restore();
-        }
-      });
-
-      it('sends nothing to a server that lacks the key', async () => {
-        key = invoicesKey;
-        const error = await tellOld(as('orders', ordersKey)).catch((each: unknown) => each);
-        expect(error).to.have.property('code', 'SignatureInvalid');
-        expect(paths).to.eql(['/v1/plaintext']);
-      });
     });
   });
 

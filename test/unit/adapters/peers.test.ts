@@ -204,13 +204,13 @@ describe('requesting promises from peers', () => {
     ]);
   });
 
-  it("rejects responses not signed with the cluster's key", async () => {
+  it('gets no promise from a peer with a different key', async () => {
     await peer('pg2', '127.0.0.2', { with: otherKey });
     named('pg2', '127.0.0.2');
     open();
     const round = await ask('pg2');
     expect(round.isPromised).to.equal(false);
-    expect(becauseOf(round)[0]).to.include('without a valid signature');
+    expect(becauseOf(round)[0]).to.include("did not accept the cluster's key");
     expect(asked).to.deep.equal([]);
   });
 
@@ -366,7 +366,7 @@ describe('requesting promises from peers', () => {
       open();
       const body = { ...question, to: 'pg2' };
       const answer = askByHand('invoices', key, { path: LEASE_EXTENSION_API_PATH, body });
-      expect(await answer.catch(String)).to.include('returned HTTP 401 without a valid signature');
+      expect(await answer.catch(String)).to.include("did not accept the cluster's key");
     });
 
     it('reports an internal error without details', async () => {

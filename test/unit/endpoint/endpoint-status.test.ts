@@ -97,7 +97,7 @@ describe('endpoint status', () => {
     let coordinator: EndpointCoordinator;
     const poll = async (endpoint: string, status?: EndpointAnnouncement) => {
       nowMs += 1;
-      const request = { endpoint, known: null, isHeld: false, ...(status && { status }) };
+      const request = { endpoint, known: null, isHeld: false, status: status ?? null };
       return await coordinator.answer(request, new AbortController().signal);
     };
     beforeEach(() => {
@@ -111,12 +111,6 @@ describe('endpoint status', () => {
       expect(coordinator.report()).to.deep.equal({ endpoints: [on('n1')] });
       nowMs += 8001;
       expect(coordinator.report()).to.deep.equal({ endpoints: [] });
-    });
-
-    it('is omitted while an endpoint of an earlier version polls', async () => {
-      await poll('new', on('n1'));
-      await poll('old');
-      expect(coordinator.report()).to.deep.equal({});
     });
 
     it('still covers the other endpoints if one sends a malformed status', async () => {
@@ -157,7 +151,7 @@ describe('endpoint status', () => {
     }
     const conditionOf = ({ conditions }: ClusterStatus): unknown =>
       conditions.find(({ type }) => type === 'EndpointReady');
-    const warningOf = ({ warnings = [] }: ClusterStatus): string | undefined =>
+    const warningOf = ({ warnings }: ClusterStatus): string | undefined =>
       warnings.find(({ reason }) => reason === 'ClientsWaiting')?.message;
 
     it('makes EndpointReady true only if every endpoint is routing', () => {

@@ -231,7 +231,7 @@ describe('backup workers', () => {
     expect(own.failures).to.deep.equal(['backup-catalogue: BackupBroken']);
   });
 
-  it('copy a backup whose file list exceeds 1 MB, even from a 0.2.0 peer', async () => {
+  it('copy a backup whose file list exceeds 1 MB', async () => {
     const folder = `${'x'.repeat(250)}/`.repeat(14);
     await peer.dump('a', 300, folder);
     expect(await client.listBackupFiles('pg2', 'a', signal))
@@ -239,7 +239,6 @@ describe('backup workers', () => {
       .with.length(2);
     const complete = await peer.backups.files('a');
     expect(JSON.stringify(complete).length).to.be.above(1024 ** 2);
-    sinon.stub(peer.backups, 'files').resolves(complete);
     await own.backups.runWorkersOnce();
     for (let n = 0; n < 300; n += 1) {
       expect(readFileSync(own.path(`a/${folder}${n}`), 'utf8')).to.equal(`row ${n}`);

@@ -36,12 +36,14 @@ describe('the endpoint coordinator', () => {
     endpoint: string,
     isHeld = false,
   ): Promise<{ readonly next: Promise<ServerRoutingReport>; readonly isAnswered: () => boolean }> {
-    const { digest } = await desk.answer({ endpoint, known: null, isHeld }, signal);
+    const { digest } = await desk.answer({ endpoint, known: null, isHeld, status: null }, signal);
     let isAnswered = false;
-    const next = desk.answer({ endpoint, known: digest, isHeld }, signal).then((answer) => {
-      isAnswered = true;
-      return answer.report;
-    });
+    const next = desk
+      .answer({ endpoint, known: digest, isHeld, status: null }, signal)
+      .then((answer) => {
+        isAnswered = true;
+        return answer.report;
+      });
     return { next, isAnswered: () => isAnswered };
   }
 
@@ -61,7 +63,7 @@ describe('the endpoint coordinator', () => {
     let isOver = false;
     const waiting = desk.waitForNarrowedAccess(Infinity).then(() => (isOver = true));
     expect(await next).to.eql(report);
-    const request = { endpoint: 'one', known: null, isHeld: false };
+    const request = { endpoint: 'one', known: null, isHeld: false, status: null };
     const { digest: known } = await desk.answer(request, signal);
     void desk.answer({ ...request, known, isApplied: false }, signal);
     // This call times out after several checks, which the first call has then also made.
@@ -84,7 +86,7 @@ describe('the endpoint coordinator', () => {
   it('rejects requests until endpoints are configured', async () => {
     report = null;
     const failure = await failureOf(
-      desk.answer({ endpoint: 'one', known: null, isHeld: false }, signal),
+      desk.answer({ endpoint: 'one', known: null, isHeld: false, status: null }, signal),
     );
     expect(failure.message).to.include('has not received the endpoint configuration');
   });

@@ -40,6 +40,16 @@ describe('the keyring', () => {
     expect(reads).to.have.length(1);
   });
 
+  it('loads the key of a recreated cluster after a handshake has asked for it', async () => {
+    await keyring.controlKeys('orders', null);
+    nowMs = 10_000;
+    read = () => Promise.resolve({ value: { uid: 'v' } });
+    keyring.knownControlKeys('orders', null);
+    await new Promise(setImmediate);
+    const recreated = decodeControlKey(deriveSecrets(Buffer.alloc(32, 1), 'orders', 'v'));
+    expect(keyring.knownControlKeys('orders', null)).to.deep.equal([recreated]);
+  });
+
   it('keeps the key during a store outage and evicts a deleted cluster', async () => {
     await keyring.controlKeys('orders', null);
     nowMs = 10_000;

@@ -9,8 +9,7 @@ type History = readonly TimelineHistoryEntry[];
 
 /**
  * Maps each timeline to its history. A single entry stands for the history of that entry's
- * timeline, followed by the entry itself. An array is a complete history, so uncompacted histories
- * from older servers are also valid in this format.
+ * timeline, followed by the entry itself. An array is a complete history.
  */
 export type CompactHistories = Readonly<Record<number, History | TimelineHistoryEntry>>;
 
