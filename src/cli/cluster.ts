@@ -127,17 +127,10 @@ export async function loadClusterWithSpec(
     situation,
     situation.state ?? adoptDefaultDurability(createInitialClusterState(cluster, '', 0)),
   );
-  const reportedStatus = queryResult.answer?.status ?? null;
-  const status =
-    reportedStatus === null
-      ? buildClusterStatus(view, decide(situation))
-      : { ...STATUS_DEFAULTS, ...reportedStatus };
+  const status = queryResult.answer?.status ?? buildClusterStatus(view, decide(situation));
   const { operatorError, isLeaderChanging = false } = queryResult;
   return { situation, view, status, operatorError, isLeaderChanging };
 }
-
-/** Defaults for status fields that older operators omit. */
-const STATUS_DEFAULTS: Partial<ClusterStatus> = { givenUp: [] };
 
 interface OperatorQueryResult {
   readonly answer: ClusterStatusResponse | null;
@@ -239,10 +232,7 @@ const EMPTY_OBSERVATION = {
   volumesRemoved: [],
 };
 
-/**
- * Extracts the key fingerprints from the secret names, because older operators do not report
- * fingerprints.
- */
+/** Extracts the key fingerprints from the secret names, in case the operator does not report them. */
 function extractFingerprints(
   cluster: string,
   { secrets }: ObservedSwarm,

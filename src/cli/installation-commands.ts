@@ -65,6 +65,7 @@ export const createInstallationCommands = (run: ActionFactory): readonly Command
   addBuildOptions(createCommandWithHelp('upgrade'))
     .argument('[CLUSTER]', 'cluster whose servers to upgrade; omit to upgrade the operators')
     .option('--image <NAME>', 'image to upgrade to')
+    .option('--skip-version-check', 'upgrade the operators although some versions are unknown')
     .option(
       '--accept-collation-change',
       "continue CLUSTER's update, although indexes will need a rebuild",

@@ -127,7 +127,7 @@ export interface OperatorClient {
    * this request.
    */
   version(): Promise<string | null>;
-  /** Returns null if no Git repository is configured, or if the operator is older than 0.4.0. */
+  /** Returns null if no Git repository is configured. */
   git(): Promise<GitPollStatus | null>;
   /** Returns the web UI's port and access token. Throws if the web UI is disabled. */
   page(): Promise<WebUiAccess>;
@@ -141,7 +141,7 @@ export interface Credentials {
   readonly owner: string;
   readonly database: string;
   readonly password: string;
-  /** True if a user has set a password that pgswarm does not know. Older operators omit this. */
+  /** True if a user has set a password that pgswarm does not know. */
   readonly isChanged?: boolean;
   /** True if the primary has not yet confirmed whether `password` is valid. */
   readonly isUnverified?: boolean;

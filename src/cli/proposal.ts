@@ -18,7 +18,6 @@ import { listSpecChanges, type SpecChange } from './text/spec-changes';
 import { type ObservedNode } from '../core/model/observation';
 import { assertImagePostgresVersion } from './image-version';
 import { forecastLockouts } from './lockouts';
-import { assertOperatorSupports } from './operator-support';
 
 export interface SpecProposal {
   readonly outcome: 'created' | 'changed' | 'unchanged';
@@ -85,7 +84,6 @@ export async function assertProposalApplicable(
 ): Promise<void> {
   if (outcome === 'unchanged') return;
   if (spec.image !== null) await assertImagePostgresVersion(ports, spec.image, spec, dataVersion);
-  await assertOperatorSupports(ports, spec);
 }
 
 /** Tolerated clock skew between machines. */

@@ -225,7 +225,7 @@ export async function waitUntilReady(
     for (const line of [...formatImport(status), ...formatMajorUpgrade(status)]) {
       ports.output.print(line);
     }
-    for (const { reason, message } of status.warnings ?? []) {
+    for (const { reason, message } of status.warnings) {
       if (reason === 'CopyHeld' || reason === 'SubscriptionDisabled') {
         ports.output.note(`warning: ${message}`);
       }
@@ -327,7 +327,6 @@ const TRANSIENT_REASONS: readonly Reason[] = [
   'SwitchoverUnderWay',
   'SwitchoverPending',
   'RestartUnderWay',
-  'TargetPromised',
   'TargetLeaving',
 ];
 

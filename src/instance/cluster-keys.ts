@@ -60,10 +60,9 @@ export class ClusterKeys implements ServerSecrets {
     this.#passfiles.push(...passfiles);
   }
 
-  /** Selects the keys that the operator has assigned. Older operators send only `usesNextKey`. */
-  use({ activeKey, usesNextKey }: Pick<Assignment['settings'], 'activeKey' | 'usesNextKey'>): void {
-    const isNext =
-      activeKey === undefined ? usesNextKey === true : activeKey === this.#nextFingerprint;
+  /** Selects the keys that the operator has assigned. */
+  use({ activeKey }: Pick<Assignment['settings'], 'activeKey'>): void {
+    const isNext = activeKey === this.#nextFingerprint;
     if (isNext === this.#isNextInUse) return;
     this.#isNextInUse = isNext;
     for (const path of this.#passfiles) rewrite(path, formatPgpassEntry(this));

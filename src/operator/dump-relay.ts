@@ -38,13 +38,10 @@ export async function relayDump(text: string): Promise<number> {
     .map((rootKey) => decodeControlKey(deriveSecrets(rootKey, cluster, uid)));
   const client = new SignedHttpClient(cluster, keys);
   try {
-    const { status, body, content } = await client.requestFile(
+    const { body, content } = await client.requestFile(
       { host: serviceName(cluster, server), port: PEER_PORT },
       { path: DUMP_API_PATH, body: JSON.stringify({ to: server, dump }), timeoutMs: TIMEOUT_MS },
     );
-    if (status === 404) {
-      fail(`${server} is older than pgswarm 0.5.0. Run: pgswarm upgrade ${cluster}`);
-    }
     if (content === null) fail((JSON.parse(body) as { readonly message: string }).message);
     for await (const chunk of content) {
       if (!stdout.write(chunk as Buffer)) await once(stdout, 'drain');

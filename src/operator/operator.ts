@@ -80,7 +80,7 @@ export interface ClusterStatusResponse {
   readonly observation: ClusterObservation;
   /** The leader's monotonic clock reading when the response was created. */
   readonly nowMs: number;
-  /** The cluster's key fingerprints, or null if it has no keys yet. Older operators omit this. */
+  /** The cluster's key fingerprints, or null if it has no keys yet. */
   readonly fingerprints?: KeyFingerprints | null;
 }
 

@@ -22,7 +22,7 @@ const TIMEOUT_MS = 4_000;
 /**
  * Chooses the IDs from which passwords are derived. All logins share one role, so a new password
  * would lock out a concurrent command. An ID is therefore kept until its password has expired.
- * Since 0.4.0, the primary does that too, which also covers a change of operator leader.
+ * The primary does that too, which also covers a change of operator leader.
  */
 export class SuperuserLoginIds {
   readonly #current = new Map<string, { readonly id: string; readonly untilMs: number }>();

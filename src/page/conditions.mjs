@@ -16,7 +16,7 @@ export const listFailedConditions = (conditions) =>
  * @param {number} nowMs
  */
 export function renderProblems(cluster, nowMs) {
-  const { conditions, warnings = [] } = cluster;
+  const { conditions, warnings } = cluster;
   const problems = listFailedConditions(conditions);
   if (problems.length + warnings.length === 0) return null;
   // One unavailable server affects many conditions. They share an entry so that the cause stands out.
@@ -50,8 +50,7 @@ const renderWarning = ({ reason, message }) =>
  * @param {number} nowMs
  */
 function renderFailedCondition({ type, reason, message, since }, { headlines, decision }, nowMs) {
-  // During an upgrade, the leading operator may be too old to send headlines.
-  const headline = headlines?.[type] ?? `condition ${type} is not met`;
+  const headline = headlines[type] ?? `condition ${type} is not met`;
   return h(
     'li',
     { class: 'problem', 'data-key': type },

@@ -3,7 +3,7 @@ import { h } from './dom.mjs';
 
 /** @param {import('../core/reporting/overview').ClusterDetail} detail */
 export function renderConnectPanel(detail) {
-  const { cluster, endpoints = [], endpointStatuses = [], hostNames = [], servers } = detail;
+  const { cluster, endpoints, endpointStatuses = [], hostNames = [], servers } = detail;
   const hasEndpoint = endpoints.length > 0;
   const addresses = hasEndpoint ? endpoints : servers.flatMap(({ address }) => address ?? []);
   const instructions = hasEndpoint

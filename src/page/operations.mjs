@@ -5,7 +5,7 @@
 import { h, renderIcon } from './dom.mjs';
 
 /** @param {ClusterDetail} cluster */
-export const renderOperations = ({ operations = [] }) =>
+export const renderOperations = ({ operations }) =>
   operations.length > 0 &&
   h(
     'section',

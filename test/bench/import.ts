@@ -83,7 +83,7 @@ async function compareRows(deployment: Deployment, uri: Uri): Promise<void> {
   await deployment.until(
     CLUSTER,
     'the update',
-    ({ conditions, backups, operations = [] }) =>
+    ({ conditions, backups, operations }) =>
       backups.length > 0 &&
       operations.length === 0 &&
       conditions.some(({ type, status }) => type === 'UpToDate' && status === 'True'),

@@ -17,6 +17,8 @@ const RETIRED = [
   // Only pgswarm's own CLI reads the observation, and it does not need these.
   /observation\.grants\[\]\.(taskId|isConnected|isExitLate) is gone/,
   /^rules \/ "(failover-needs-proof|contract-self-renewal)" is gone/,
+  // These concerned only servers older than 0.5.0, for which `servers-too-old` now stops all changes.
+  /"(endpoint-too-old|TargetPromised)" is gone/,
 ];
 
 export const withoutRetired = (losses: readonly string[]): readonly string[] =>

@@ -222,7 +222,7 @@ describe('an import on a real Swarm', function () {
       await deployment.until(
         CLUSTER,
         'the previous database',
-        ({ warnings = [] }) =>
+        ({ warnings }) =>
           warnings.some(({ reason }) => reason === 'PreviousDatabaseKept') === isKept,
       );
     await untilKept(true);

@@ -129,7 +129,7 @@ describe('incidents on running nodes', function () {
       await writer.start();
       const sinceMs = writer.now();
       await deployment.lab.cutOverlay('n2', cut);
-      await deployment.until(CLUSTER, 'the warning', ({ warnings = [] }) =>
+      await deployment.until(CLUSTER, 'the warning', ({ warnings }) =>
         warnings.some(({ message }) => message.includes(lost)),
       );
       const doctor = await deployment.pgswarm('doctor');

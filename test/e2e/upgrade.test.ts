@@ -49,7 +49,7 @@ spec:
     - { name: pg2, node: { hostname: n2 }, port: 5471 }
 `;
 
-const hasFormerDefault = ({ warnings = [] }: ClusterStatus): boolean =>
+const hasFormerDefault = ({ warnings }: ClusterStatus): boolean =>
   warnings.some(({ reason }) => reason === 'AsynchronousByDefault');
 
 describe(`an upgrade from ${PREVIOUS_RELEASE.version}`, function () {

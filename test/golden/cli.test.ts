@@ -147,8 +147,8 @@ const transcripts: readonly Transcript[] = [
   },
   {
     name: 'earlier-servers',
-    world: () => activeWorld(withReport(pair(), 'pg2', { protocol: 1 })),
-    commands: ['reclone orders pg2 --replace-data --yes'],
+    world: () => activeWorld(withReport(pair(), 'pg2', { protocol: 18 })),
+    commands: ['status orders'],
   },
   {
     name: 'promote',

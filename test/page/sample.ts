@@ -137,6 +137,9 @@ export function detail(nowMs: number, changes: Partial<ClusterDetail> = {}): Clu
   return {
     cluster: 'orders',
     generation: 7,
+    warnings: [],
+    operations: [],
+    headlines: {},
     source: {
       kind: 'file',
       path: '/etc/pgswarm/clusters/orders.yaml',

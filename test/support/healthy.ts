@@ -14,6 +14,7 @@ export const ARCHIVE: ArchiveReport = {
   failure: null,
   waiting: 0,
   pausedLeftMs: null,
+  hasWalOf: [],
   behindMs: 0,
   room: SPACE,
   window: {

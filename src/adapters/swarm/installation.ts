@@ -22,7 +22,6 @@ import {
 } from '../../core/base/names';
 import { type RegistrySecret } from '../registry-secrets';
 import { requireSwarmManager, type Docker } from './docker';
-import { protectRecords } from './record-guard';
 import { REGISTRY_TIMEOUT_MS } from './images';
 import { readControlNetwork } from './networks';
 import { ensureRootKey, findRootKeyFingerprint, importRootKey } from './root-key';
@@ -78,10 +77,6 @@ export class InstallationClient {
     const existing = secrets[ROOT_KEY_SECRET];
     if (existing !== undefined || !this.#isPrivate) return existing;
     return await ensureRootKey(this.#docker);
-  }
-
-  async releaseRecords(): Promise<void> {
-    await protectRecords(this.#docker, []);
   }
 
   isConnectionPrivate(): boolean {

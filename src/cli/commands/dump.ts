@@ -12,7 +12,6 @@ import { type DumpRelayRequest } from '../../operator/dump-relay';
 import { readActiveSpec, readState } from '../cluster';
 import { writeDumpOutput } from '../dump-output';
 import { createCommandError, EXIT_SUCCESS, type ExitCode } from '../exit';
-import { isOperatorNewer } from '../operator-support';
 import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts } from '../ports';
 import { RECOVERY_TARGET_OPTIONS } from '../restore-target';
@@ -54,12 +53,6 @@ export async function run(
     throw createCommandError(
       'ChoiceRefused',
       `The ${format} format is binary. Specify a file with --output.`,
-    );
-  }
-  if (!(await isOperatorNewer(ports, '0.4'))) {
-    throw createCommandError(
-      'VersionTooOld',
-      'Could not dump, because the operator is older than 0.5.0. To upgrade, run: pgswarm upgrade',
     );
   }
   const hasTarget = RECOVERY_TARGET_OPTIONS.some((name) => options[name] !== undefined);

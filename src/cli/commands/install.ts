@@ -8,7 +8,6 @@ import {
   hasBuildSuffix,
   imageForVersion,
   imageRegistry,
-  readImageVersion,
   stripImageDigest,
 } from '../../core/swarm/services/image-name';
 import {
@@ -26,7 +25,6 @@ import {
   withRootKey,
   type ServiceSpec,
 } from '../../core/swarm/installation/service-spec';
-import { isNewerVersion } from '../../core/base/versions';
 import { ROOT_KEY_SECRET } from '../../core/base/names';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { waitForOperators } from '../operator/wait';
@@ -34,6 +32,7 @@ import { type CliPorts } from '../ports';
 import { findRegistryLogins } from '../operator/registry-logins';
 import { version } from '../../adapters/version';
 import { awaitOperatorReplacement } from '../operator/conflicts';
+import { assertUpgradeSupported } from '../operator/version-check';
 import { reportFirstGitPoll } from '../operator/git-poll';
 import { runDoctorChecks } from '../../core/reporting/doctor/diagnose';
 import { type DiagnosticResults } from '../../core/reporting/doctor/diagnostics';
@@ -57,6 +56,7 @@ export interface InstallOptions extends Omit<InstallationOptions, 'image'>, Miss
 
 export interface UpgradeOptions extends MissingImageOptions {
   readonly image?: string;
+  readonly skipVersionCheck?: boolean;
   readonly wait: number;
 }
 
@@ -135,7 +135,7 @@ export async function runUpgrade(ports: CliPorts, options: UpgradeOptions): Prom
       'pgswarm is not installed in this Swarm. Run: pgswarm install',
     );
   }
-  const { image, wait, build = false } = options;
+  const { image, wait, build = false, skipVersionCheck = false } = options;
   const before = serviceImage(present.spec);
   const chosen = image ?? imageForVersion(before, version());
   const isExact = image !== undefined && hasBuildSuffix(image);
@@ -143,7 +143,7 @@ export async function runUpgrade(ports: CliPorts, options: UpgradeOptions): Prom
   if (build || (image === undefined && name !== before)) {
     await provideLocalImage(ports, name, options);
   }
-  await deployOperators(ports, { name, choices: {}, wait, isUpgrade: true });
+  await deployOperators(ports, { name, choices: {}, wait, isUpgrade: true, skipVersionCheck });
   return EXIT_SUCCESS;
 }
 
@@ -161,6 +161,7 @@ interface DeploymentRequest {
   readonly mtu?: number;
   /** Also restart the operators if the image was rebuilt or reloaded under the same name. */
   readonly isUpgrade?: boolean;
+  readonly skipVersionCheck?: boolean;
 }
 
 interface DeploymentResult {
@@ -196,10 +197,6 @@ async function deployOperators(
     image,
   });
   output.print(`The operators are running ${image}.`);
-  // Earlier operators could not delete a cluster whose records are protected.
-  if (isNewerVersion('0.5', readImageVersion(image) ?? '') === true) {
-    await ports.connect().installation().releaseRecords();
-  }
   await cleanUpRegistryLogins(ports);
   return changed;
 }
@@ -255,7 +252,8 @@ async function updateOperatorService(
     request.isUpgrade === true && isSame(before, desired) && (await isOutdated(ports, desired));
   const after = needsRestart ? withForcedRestart(desired) : desired;
   if (isSame(before, after)) return { before, after, existingTaskIds: new Set() };
-  await awaitOperatorReplacement(ports, name);
+  if (request.name !== null) await assertUpgradeSupported(ports, name, request.skipVersionCheck);
+  await awaitOperatorReplacement(ports);
   const existingTaskIds = new Set((await installation.tasks()).map(({ id }) => id));
   // Mount the root key in the same update. Otherwise the operator leader would add it, which would
   // restart all operators a second time.

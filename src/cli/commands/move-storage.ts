@@ -23,7 +23,6 @@ import { createCommandError } from '../exit';
 import { loadClusterWithReports } from '../operator/leader';
 import { type CliPorts } from '../ports';
 import { explainBlockedCommits } from '../servers';
-import { assertOperatorSupports } from '../operator-support';
 import { assertNoConflict, submitRequest } from '../submit-request';
 
 interface MoveOptions {
@@ -54,7 +53,6 @@ export async function requestStorageMove(ports: CliPorts, options: MoveOptions):
     throw createCommandError('MovePending', text);
   }
   assertCanMove(state, name);
-  await assertOperatorSupports(ports, spec);
   await assertServersReady(ports, cluster, name);
   const leavesArchive =
     kinds.includes('archive') || (await findNewNode(ports, cluster, name)) !== null;
@@ -150,10 +148,5 @@ async function assertServersReady(ports: CliPorts, cluster: string, name: string
   if (view.primary?.asPrimary == null) {
     const text = `Could not move ${name}: the primary is not running, so ${name} may have the only copy of the data. Recover the primary first.`;
     throw createCommandError('NoPrimary', text);
-  }
-  const report = view.servers.find((each) => each.name === name)?.report;
-  if (report != null && report.workers === undefined) {
-    const text = `Could not move ${name}: it runs an earlier version of pgswarm that does not verify mount points. To upgrade, run: pgswarm upgrade ${cluster}`;
-    throw createCommandError('VersionTooOld', text);
   }
 }

@@ -3,7 +3,6 @@
  * until the user has updated all clients and runs `--finish`.
  */
 import { type LoginRotation } from '../../core/postgres/types';
-import { PROTOCOL_0_2_0 } from '../../core/model/protocol';
 import { type ClusterState } from '../../core/model/state';
 import { loadCluster, type LoadedCluster } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
@@ -38,7 +37,7 @@ export async function run(
     ports.output.print(describeRotation(cluster, role, login));
     return EXIT_SUCCESS;
   }
-  requireVersion(known);
+  requirePrimary(known);
   const verb = rotate ? 'rotated the password' : 'revoked the previous password';
   const { after } = await submitRequest(ports, cluster, {
     verb: 'password',
@@ -103,10 +102,12 @@ function requireRole({ view: { spec } }: LoadedCluster, role: string): void {
   throw createCommandError('UnknownRole', sentence);
 }
 
-function requireVersion({ view: { primary, spec } }: LoadedCluster): void {
-  if ((primary?.report?.protocol ?? 1) >= PROTOCOL_0_2_0) return;
-  const sentence = `Cannot change the password: the primary is not responding or is running an older version of pgswarm. To upgrade, run: pgswarm upgrade ${spec.cluster}`;
-  throw createCommandError('ServersTooOld', sentence);
+function requirePrimary({ view: { primary } }: LoadedCluster): void {
+  if (primary?.report != null) return;
+  throw createCommandError(
+    'NoPrimary',
+    'Cannot change the password: the primary is not responding.',
+  );
 }
 
 /** Whether a role's rotation has reached the requested step. Each rotation has two steps. */

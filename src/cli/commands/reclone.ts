@@ -1,6 +1,5 @@
 /** `pgswarm reclone`: rebuilds a standby from a fresh copy of the primary. */
 import { randomUUID } from 'node:crypto';
-import { checkRecloneSupport } from '../../core/availability/replication/reclone';
 import { type Spec } from '../../core/model/spec/spec';
 import { type ClusterState } from '../../core/model/state';
 import {
@@ -9,7 +8,7 @@ import {
 } from '../../core/reconcile/transitions/maintenance';
 import { unregisterVolume } from '../../core/reconcile/transitions/roles';
 import { clearStorageMove } from '../../core/reconcile/transitions/storage';
-import { loadCluster, readSpec, readState, type LoadedCluster } from '../cluster';
+import { readSpec, readState } from '../cluster';
 import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
@@ -55,8 +54,7 @@ async function recloneInPlace(
   if (options.cancel === true) return await cancel(ports, cluster, server);
   assertCanReclone(state, server);
   const isReplacing = options.replaceData === true;
-  if (isReplacing) assertRecloneSupported(await loadCluster(ports, cluster), server);
-  else assertVolumeRecorded(state, server);
+  if (!isReplacing) assertVolumeRecorded(state, server);
   const node = await findNewNode(ports, cluster, server);
   if (node !== null) await awaitArchiveCopies(ports, cluster, server);
   const move =
@@ -138,12 +136,6 @@ async function cancel(ports: CliPorts, cluster: string, server: string): Promise
 function blockedCommitsWarning(state: ClusterState | null, spec: Spec, server: string): string {
   const why = state === null ? null : explainBlockedCommits(state, spec, server);
   return why === null ? '' : ` ${why} until ${server} is streaming again.`;
-}
-
-function assertRecloneSupported({ view }: LoadedCluster, name: string): void {
-  const server = view.servers.find((each) => each.name === name);
-  const because = server === undefined ? null : checkRecloneSupport(server, view);
-  if (because !== null) throw createCommandError('VersionTooOld', `${because}.`);
 }
 
 function assertCanReclone(state: ClusterState | null, server: string): void {

@@ -12,7 +12,9 @@ import {
 } from '../../core/availability/replication/default-durability';
 import { requireConfirmation } from '../confirm';
 import { findBypassingClients } from '../lockouts';
-import { isOperatorNewer } from '../operator-support';
+import { queryLeaderWithRetry } from '../operator/leader';
+import { OperatingError } from '../../core/base/errors';
+import { isNewerVersion } from '../../core/base/versions';
 import { type CliPorts } from '../ports';
 import { assertImagePostgresVersion } from '../image-version';
 import { submitRequest } from '../submit-request';
@@ -133,6 +135,18 @@ async function adoptDefault(ports: CliPorts, view: ClusterView): Promise<boolean
     'From now on, commits wait for a standby that could be promoted automatically, if there is one. To return to asynchronous replication, set replication.synchronous to false.',
   );
   return true;
+}
+
+/** Returns true if no operator is running. */
+async function isOperatorNewer(ports: CliPorts, than: string): Promise<boolean> {
+  if ((await ports.connect().operatorImage()) === null) return true;
+  try {
+    const version = await queryLeaderWithRetry(ports, () => ports.connect().operator.version());
+    return isNewerVersion(version ?? '', than) === true;
+  } catch (error) {
+    if (error instanceof OperatingError && error.code === 'OperatorMissing') return true;
+    throw error;
+  }
 }
 
 const currentServerImage = ({ state, swarm }: ClusterView): string | null => {

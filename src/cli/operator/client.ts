@@ -70,11 +70,10 @@ export function createOperatorClient(tunnel: Tunnel): OperatorClient {
       return (answer as { readonly pem: string }).pem;
     },
     nextRootKey: async () => ((await get('/v1/next-root-key')) as { readonly id: string }).id,
-    version: async () =>
-      (await getIfKnown<{ version: string }>(get, '/v1/version'))?.version ?? null,
-    git: async () => (await getIfKnown<{ git: GitPollStatus | null }>(get, '/v1/git'))?.git ?? null,
+    version: async () => await getVersion(get),
+    git: async () => ((await get('/v1/git')) as { readonly git: GitPollStatus | null }).git,
     overlayFaults: async () =>
-      (await getIfKnown<{ faults: readonly OverlayFault[] }>(get, '/v1/overlay'))?.faults ?? [],
+      ((await get('/v1/overlay')) as { readonly faults: readonly OverlayFault[] }).faults,
     page: async () => (await get('/v1/page')) as WebUiAccess,
     connectToPage: (port) => tunnel(['socat', '-', `TCP:127.0.0.1:${port}`]),
     testNotifications: async () => (await get('/v1/notifications/test')) as readonly TestResult[],
@@ -85,12 +84,9 @@ const unpackRecording = (packed: string): unknown =>
   JSON.parse(gunzipSync(Buffer.from(packed, 'base64')).toString());
 
 /** Returns null if the operator is too old to have the route. */
-async function getIfKnown<Answer>(
-  get: (path: string) => Promise<unknown>,
-  path: string,
-): Promise<Answer | null> {
+async function getVersion(get: (path: string) => Promise<unknown>): Promise<string | null> {
   try {
-    return (await get(path)) as Answer;
+    return ((await get('/v1/version')) as { readonly version: string }).version;
   } catch (error) {
     if (error instanceof OperatingError && error.code === 'UnknownQuestion') return null;
     throw error;

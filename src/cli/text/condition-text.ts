@@ -10,7 +10,7 @@ import { wrapText, type TextStyler } from './output';
 import { formatAge } from './quantity-text';
 
 export function formatConditions(
-  { conditions, warnings = [] }: ClusterStatus,
+  { conditions, warnings }: ClusterStatus,
   now: Date,
   paint: TextStyler,
 ): readonly string[] {

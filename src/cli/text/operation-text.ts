@@ -10,7 +10,7 @@ const SHOWN_ELSEWHERE: readonly OperationKind[] = [
   'rollback',
 ];
 
-export const formatOperations = ({ operations = [] }: ClusterStatus): readonly string[] =>
+export const formatOperations = ({ operations }: ClusterStatus): readonly string[] =>
   operations
     .filter(({ kind }) => !SHOWN_ELSEWHERE.includes(kind))
     .map(

@@ -97,7 +97,7 @@ function remarks(status: ClusterStatus, now: Date): readonly string[] {
   ];
 }
 
-const endpointText = ({ endpoints = [] }: ClusterStatus): readonly string[] =>
+const endpointText = ({ endpoints }: ClusterStatus): readonly string[] =>
   endpoints.length === 0 ? [] : [`endpoint: ${endpoints.join(', ')}`];
 
 const endpointLoadText = ({ endpointStatuses = [] }: ClusterStatus): readonly string[] =>

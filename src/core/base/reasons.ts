@@ -298,7 +298,6 @@ type ConditionReason =
   | 'TargetNotReady'
   | 'TargetNotStandby'
   | 'TargetNotStreaming'
-  | 'TargetPromised'
   | 'TargetTooEarly'
   | 'TargetUnknown'
   | 'TargetUnreachable'

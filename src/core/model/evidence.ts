@@ -60,20 +60,13 @@ export const NO_PRIMARY_RESULT = createUnknownResult(
   'there is no status report from a running primary',
 );
 
-/**
- * Returns the condition result to use when a server did not report a measurement. pgswarm versions
- * before 0.3.0 do not report every measurement, so their missing values must not make the condition
- * False.
- */
+/** A predicted report has no measurements, which must not make the predicted cluster degraded. */
 export const createMissingMeasurementResult = (
   { server, workers }: Report,
   what: string,
 ): ConditionCheckResult =>
   workers === undefined
-    ? createInactiveResult(
-        'NotReported',
-        `${server} runs an earlier version of pgswarm and does not report ${what}`,
-      )
+    ? createInactiveResult('NotReported', `${server} does not report ${what}`)
     : createUnknownResult('EvidenceMissing', `${server} has not reported ${what}`);
 
 export function checkWorkerFailure(
@@ -88,7 +81,7 @@ export function checkWorkerFailure(
 
 /**
  * Checks whether a measurement is stale, and returns a condition result if it is. Returns null if
- * the measurement is recent, or if the server's pgswarm version is too old to report worker status.
+ * the measurement is recent, or if the report is only a prediction.
  */
 export function checkMeasurementStaleness(
   report: Report,

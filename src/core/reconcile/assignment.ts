@@ -36,14 +36,12 @@ import {
 } from '../base/names';
 import {
   HEARTBEAT_INTERVAL_MS,
-  PROTOCOL_0_2_0,
   type Assignment,
   type InstanceSettings,
   type AssignedTask,
 } from '../model/protocol';
 import {
   chooseOffSiteUploader,
-  misreadsOffSiteSettings,
   assignedArchiveSettings,
   isSuccessor,
 } from '../backups/off-site/uploader';
@@ -75,10 +73,10 @@ import { withRollbackProtection } from '../availability/outdated-state/assignmen
 import { extendHbaToSecondLogins } from '../databases/access/login-hba';
 import { secondLoginName } from '../databases/logins';
 import { closeForImport } from '../migration/import/settings';
-import { canImport } from '../migration/import/spec';
 import { buildImportOrder, isClosedForImport } from '../model/import-task';
 import { withMajorUpgrade } from '../migration/major-upgrade/assignment';
 import { type ServerLocation, type Upstream } from '../postgres/replication-types';
+import { isUnsupported } from '../model/unsupported-servers';
 import { LastResult } from './last-result';
 import { type EndpointSettings } from '../model/types/endpoint';
 
@@ -90,16 +88,6 @@ import { type EndpointSettings } from '../model/types/endpoint';
 const STOPPING_REPORT_INTERVAL_MS = 100;
 const CHECKPOINTING_REPORT_INTERVAL_MS = 250;
 const ELECTING_REPORT_INTERVAL_MS = 250;
-
-/** Builds the settings that tell the servers which key to use during a key rotation. */
-function buildKeySettings({
-  state: { key },
-  situation: { fingerprints },
-}: ClusterView): Pick<Assignment['settings'], 'activeKey' | 'usesNextKey'> {
-  if (key === null) return {};
-  const isNext = fingerprints?.next === undefined || fingerprints.next === key;
-  return { activeKey: key, ...(isNext ? { usesNextKey: true } : {}) };
-}
 
 /** Builds the complete assignment for a server. */
 export function buildAssignment(view: ClusterView, server: ServerView): Assignment {
@@ -146,13 +134,12 @@ function assignmentFromRecord(view: ClusterView, server: ServerView): Assignment
         effective,
         server.name === state.primary ? undefined : server.spec.delayed,
       ),
-      ...(misreadsOffSiteSettings(server, spec)
-        ? { retention: { keep: null, maxAgeMs: null } }
-        : {}),
+      // Such a server ignores the backups that the off-site retention policy still needs.
+      ...(isUnsupported(server) ? { retention: { keep: null, maxAgeMs: null } } : {}),
       ...endpointField(effective, view),
       ...buildPasswordSettings(state),
-      ...buildLogicalSettings(view.situation.record.spec, server),
-      ...buildKeySettings(view),
+      ...buildLogicalSettings(view.situation.record.spec),
+      ...(state.key === null ? {} : { activeKey: state.key }),
       ...(runsRestoredCopy(state, server.name) ? { isIsolated: true } : {}),
     },
     ...((spec.bootstrap?.restore ?? spec.bootstrap?.import) && { hasInheritedData: true }),
@@ -377,11 +364,11 @@ function buildInstanceSettings(
  * Builds the logical replication settings. Empty lists are included so that the instance manager
  * drops any publications and subscriptions that pgswarm created earlier.
  */
-function buildLogicalSettings(
-  { publications = [], subscriptions = [], replication }: Spec,
-  { lastReport }: ServerView,
-): Pick<InstanceSettings, 'logical'> {
-  if ((lastReport?.protocol ?? 1) < PROTOCOL_0_2_0) return {};
+function buildLogicalSettings({
+  publications = [],
+  subscriptions = [],
+  replication,
+}: Spec): Pick<InstanceSettings, 'logical'> {
   const isSynchronous = subscriptions.length > 0 && replication.synchronous !== null;
   return {
     logical: { publications, subscriptions, ...(isSynchronous ? { isSynchronous: true } : {}) },
@@ -456,15 +443,14 @@ const runsRestoredCopy = (state: ClusterState, server: string): boolean =>
  * Returns a server's task during bootstrap. One server initialises its volume while the others
  * wait.
  */
-function bootstrapTask(
-  { state, spec }: ClusterView,
-  { name, volume, report }: ServerView,
-): AssignedTask {
+function bootstrapTask({ state, spec }: ClusterView, server: ServerView): AssignedTask {
+  const { name, volume } = server;
   if (state.initializingServer !== name) return wait('the cluster has no primary yet');
   if (isRecoverySourceMissing(spec, state)) {
     return wait('the cluster file does not specify a backup to restore');
   }
-  if (!canImport(spec, report)) return wait('this version of pgswarm cannot import a server');
+  // It might ignore an import, and create an empty database.
+  if (isUnsupported(server)) return wait('this server is older than pgswarm 0.5.0');
   const { replacesOriginal: _, ...source } = spec.bootstrap ?? {};
   return volume?.kind === 'empty'
     ? { kind: 'initialise', volumeId: volumeIdForTerm(state, name), ...source }
@@ -496,7 +482,7 @@ function primaryTask(view: ClusterView, server: ServerView): AssignedTask {
   return {
     kind: 'primary',
     slots,
-    ...idleSlots(view, server),
+    ...idleSlots(view),
     checkpointFor: isAboutToStop ? change.id : checkpointForBackup(view),
     ...(isAboutToStop ? { isAboutToStop } : {}),
     contract: assignedLeaseContract(view),
@@ -612,17 +598,12 @@ function endOfOldPrimary(
 
 /**
  * Whether the old primary should start as a standby before the promotion has finished. It should if
- * too few other synchronous standbys are running, provided that its instance manager is recent
- * enough to support an early start.
+ * too few other synchronous standbys are running.
  */
-function isNeededAsSyncStandby(
-  { state, servers }: ClusterView,
-  { name, report }: ServerView,
-): boolean {
+function isNeededAsSyncStandby({ state, servers }: ClusterView, { name }: ServerView): boolean {
   const { wanted } = state.sync;
   if (state.change?.kind !== 'switchover' || state.change.shutdownLsn === null) return false;
   if (wanted?.names.includes(name) !== true) return false;
-  if ((report?.protocol ?? 1) < PROTOCOL_0_2_0) return false;
   const others = servers.filter(
     (other) => other.name !== name && other.asStandby !== null && wanted.names.includes(other.name),
   );
@@ -641,13 +622,9 @@ function slotsOfOthers(view: ClusterView, server: ServerView): readonly string[]
 }
 
 /** The primary's slots that are unused because their standbys stream from another standby. */
-function idleSlots(
-  view: ClusterView,
-  { report }: ServerView,
-): { readonly idleSlots?: readonly string[] } {
+function idleSlots(view: ClusterView): { readonly idleSlots?: readonly string[] } {
   const idle = cascadingStandbys(view).map(({ name }) => slotName(name));
-  const isSupported = (report?.protocol ?? 1) >= PROTOCOL_0_2_0;
-  return idle.length > 0 && isSupported ? { idleSlots: idle } : {};
+  return idle.length > 0 ? { idleSlots: idle } : {};
 }
 
 function buildUpstream(view: ClusterView, server: ServerView): Upstream {
@@ -676,8 +653,7 @@ function serverLocation({ situation, state }: ClusterView, server: string): Serv
   const { address, isEncrypted } = situation.observation.reports[server]?.report ?? {};
   return {
     server,
-    // The servers also share an import's network, on which pg_hba.conf rejects replication. Other
-    // clusters may have older instance managers, which expect the unqualified name.
+    // The servers also share an import's network, on which pg_hba.conf rejects replication.
     host: state.import?.network === undefined ? server : serverHostName(state.cluster, server),
     ...(address === undefined ? {} : { address }),
     ...(isEncrypted === undefined ? {} : { isEncrypted }),

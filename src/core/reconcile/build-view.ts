@@ -27,6 +27,7 @@ import {
 } from '../model/situation';
 import { type ServerSpec } from '../model/spec/spec';
 import { type ClusterState } from '../model/state';
+import { withoutUnsupportedFields } from '../model/unsupported-servers';
 import { withActiveStorage } from '../swarm/storage/active';
 import {
   listServersWithoutArchive,
@@ -157,7 +158,9 @@ function reportFields(
   const observed = observation.reports[server];
   const isFresh = observed !== undefined && nowMs - observed.seenAtMs <= REPORT_MAX_AGE_MS;
   const lastReport =
-    observed === undefined ? null : withoutSupersededEvidence(observed.report, state);
+    observed === undefined
+      ? null
+      : withoutSupersededEvidence(withoutUnsupportedFields(observed.report), state);
   const report = isFresh ? lastReport : null;
   const forgottenAtMs = observation.volumesForgottenAtMs?.[server] ?? -Infinity;
   // A server that is running on a restored copy counts as neither primary nor standby, because the

@@ -38,10 +38,9 @@ export type ServerSummary = Pick<
 
 export interface ClusterDetail extends ClusterStatus {
   /**
-   * A short summary of each condition with status `False`, keyed by condition type. Operators
-   * before 0.3.0 omit this field.
+   * A short summary of each condition with status `False`, keyed by condition type.
    */
-  readonly headlines?: Readonly<Record<string, string>>;
+  readonly headlines: Readonly<Record<string, string>>;
   /** The primary's sessions; absent without a recent sample. */
   readonly activity?: ServerActivity;
   /** The names of the read-write endpoint for services in the Swarm. */
@@ -80,7 +79,7 @@ export function buildClusterSummary(name: string, status: ClusterStatus | null):
       late,
       lagBytes,
     })),
-    troubles: [...new Set([...failed, ...(status.warnings ?? [])].map(({ message }) => message))],
+    troubles: [...new Set([...failed, ...status.warnings].map(({ message }) => message))],
   };
 }
 

@@ -96,7 +96,7 @@ import {
 export interface ClusterStatus {
   readonly cluster: string;
   readonly generation: number;
-  /** The servers' image. Older operators omit this field. */
+  /** The servers' image. */
   readonly image?: string;
   /**
    * The operator's image, to which the servers can be upgraded. Absent if the servers already run
@@ -139,15 +139,15 @@ export interface ClusterStatus {
   readonly givenUp: readonly PublishedDataLoss[];
   readonly servers: readonly ServerStatus[];
   readonly conditions: readonly Condition[];
-  /** The cluster's warnings. Operators older than 0.3.0 omit this field. */
-  readonly warnings?: readonly ClusterWarning[];
-  /** Addresses (`host:port`) for applications; absent if the operator predates 0.3.0. */
-  readonly endpoints?: readonly string[];
+  /** The cluster's warnings. */
+  readonly warnings: readonly ClusterWarning[];
+  /** Addresses (`host:port`) for applications. */
+  readonly endpoints: readonly string[];
   /** The routing and load of each endpoint, as sent to the primary; absent if unknown. */
   readonly endpointStatuses?: readonly EndpointStatus[];
   readonly lastChange: LastRoleChange | null;
-  /** The running and waiting operations. Operators older than 0.4.0 omit this field. */
-  readonly operations?: readonly OperationStatus[];
+  /** The running and waiting operations. */
+  readonly operations: readonly OperationStatus[];
   /** A description of the requested or running backup; null if there is none. */
   readonly backupUnderWay: string | null;
   readonly lastBackup: PublishedBackupResult | null;
@@ -264,8 +264,7 @@ export interface ServerStatus {
   /** The status of the WAL archive; null if unknown. */
   readonly archive: ArchiveStatus | null;
   /**
-   * The status of the instance manager's background workers. Absent if the server is not reporting
-   * or runs a pgswarm version older than 0.3.0.
+   * The status of the instance manager's background workers. Absent if the server is not reporting.
    */
   readonly workers?: readonly WorkerReport[];
   /** When the user-supplied certificate expires (ISO 8601); absent if none is reported. */

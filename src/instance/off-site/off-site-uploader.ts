@@ -29,8 +29,8 @@ export interface UploadAssignment {
   /** The off-site destination, or null if this server is not the uploader. */
   readonly spec: RemoteArchiveSpec | null;
   /**
-   * Cluster details from the operator, such as the primary's WAL position. Undefined if the
-   * operator is older than 0.3.0.
+   * Cluster details from the operator, such as the primary's WAL position. Undefined if this
+   * server is not the uploader.
    */
   readonly context: UploadContext | undefined;
   readonly retentionContext: RetentionContext;

@@ -99,7 +99,7 @@ export interface OffSiteSessionOptions {
 
 /** The state of the cluster according to the last heartbeat response. */
 export interface OffSiteClusterContext {
-  /** Null if the operator is older than 0.3.0. */
+  /** Null if the response has no upload context. */
   readonly clusterUid: string | null;
   readonly primary: WalPositionAtTimestamp | null;
   readonly drill: DrillCorruptionReport | undefined;

@@ -158,8 +158,7 @@ async function saveManagedFiles(directory: string): Promise<() => Promise<void>>
 /**
  * A rewound server replays WAL from the last common checkpoint or from the upstream's latest
  * restartpoint, whichever is older (pg_rewind.c, `perform_rewind`). After repeated failovers, that
- * restartpoint can be several timelines old. The rewind also works without this checkpoint, which
- * an upstream older than 0.3.0 does not permit.
+ * restartpoint can be several timelines old. The rewind also works without this checkpoint.
  */
 async function checkpointUpstream(
   { log, secrets }: ActionDependencies<'log' | 'secrets'>,

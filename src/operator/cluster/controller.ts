@@ -327,7 +327,7 @@ export class ClusterController implements ClusterReconcileLoop {
     return {
       ...status,
       ...(swarmLeadAdvice == null ? {} : { swarmLeadAdvice }),
-      warnings: [...(status.warnings ?? []), ...(this.#ports.warnings?.(this.cluster) ?? [])],
+      warnings: [...status.warnings, ...(this.#ports.warnings?.(this.cluster) ?? [])],
     };
   }
 

@@ -109,6 +109,14 @@ function withVolumes(report: Report): Report {
     ...report,
     taskId: `task-pgswarm-${report.cluster}-${report.server}`,
     dataVolume: ROOM,
-    archive: { last, failure: null, waiting: 0, pausedLeftMs: null, room: ROOM, window: null },
+    archive: {
+      last,
+      failure: null,
+      waiting: 0,
+      pausedLeftMs: null,
+      hasWalOf: [],
+      room: ROOM,
+      window: null,
+    },
   };
 }

@@ -9,9 +9,6 @@ export const ALL_WAL_LAG_MS = 20_000;
 
 /** Commits acknowledged before this time are claimed to be in the bucket; -Infinity if none are. */
 export function restorableUntilMs(life: Life): number {
-  const reports = life.place.reportsSince(0);
-  const old = reports.find(({ workers, remote }) => workers === undefined && remote !== undefined);
-  if (old?.remote?.waiting === 0 && old.remote.backups > 0) return Date.now() - ALL_WAL_LAG_MS;
   const until = offSiteOf(life)?.restorableUntil;
   return until == null ? -Infinity : Date.parse(until);
 }

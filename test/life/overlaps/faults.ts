@@ -30,7 +30,7 @@ async function followAdvice(life: Life): Promise<void> {
     return /run: pgswarm (resolve .*)/.exec(text)?.[1];
   };
   const sinceMs = performance.now();
-  await life.until('all servers to report', ({ operations = [] }) => {
+  await life.until('all servers to report', ({ operations }) => {
     const reports = life.place.reportsSince(sinceMs);
     const isHalted = operations.some(({ kind }) => kind === 'rollback');
     const ready = reports.filter(({ postgres, walEndLsn }) =>
@@ -40,7 +40,7 @@ async function followAdvice(life: Life): Promise<void> {
     );
     return ready.length === life.wanted.servers.length;
   });
-  if (life.place.status()!.operations?.some(({ kind }) => kind === 'rollback') !== true) return;
+  if (!life.place.status()!.operations.some(({ kind }) => kind === 'rollback')) return;
   const advice = await find();
   if (advice === undefined) throw new Difference(`no advice:\n${await life.statusText()}`);
   await life.type(...advice.split(' '), '--yes', ...WAIT);

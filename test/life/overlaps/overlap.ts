@@ -96,7 +96,7 @@ async function interrupt(
 }
 
 export async function untilSettled(life: Life): Promise<void> {
-  await life.until('every operation to end', ({ operations = [] }) =>
+  await life.until('every operation to end', ({ operations }) =>
     operations.every(
       ({ kind, state }) => LASTING.includes(kind) || (kind === 'switchover' && state === 'waiting'),
     ),
@@ -108,7 +108,7 @@ export async function untilSettled(life: Life): Promise<void> {
   const sinceMs = performance.now();
   await life.until(
     'the import to follow',
-    ({ import: task, servers, operations = [] }) =>
+    ({ import: task, servers, operations }) =>
       task?.phase === 'following' &&
       // A rolling update ends with a switchover back to the declared primary.
       operations.every(({ kind }) => kind === 'import') &&

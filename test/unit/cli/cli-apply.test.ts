@@ -87,6 +87,7 @@ describe('pgswarm apply with several files', () => {
         failure: null,
         waiting: 1,
         pausedLeftMs: null,
+        hasWalOf: [],
         room: null,
         window: null,
       };

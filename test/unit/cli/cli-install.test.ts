@@ -16,7 +16,7 @@ import {
 import { type ClusterSnapshot } from '../../../src/core/model/situation';
 import { portsOf, recordingOutput, world } from '../../support/cli-ports';
 import { DockerService, emptySwarm } from '../../support/docker-service';
-import { running, withState } from '../../support/world';
+import { running, withReport, withState } from '../../support/world';
 import { type GitPollStatus } from '../../../src/core/reconcile/git/poll';
 
 const REGISTRY = 'registry.example.com/pgswarm';
@@ -64,6 +64,21 @@ describe('pgswarm install and upgrade', () => {
   };
 
   const calls = (): readonly string[] => docker.requests.map(({ call }) => call);
+
+  it('does not replace the operators while a server is older than 0.5.0', async () => {
+    await pgswarm('install');
+    const old = withReport(running(), 'pg2', { protocol: 18 });
+    const before = docker.requests.length;
+    for (const command of ['upgrade', 'install']) {
+      const text = await pgswarm(`${command} --image ${REGISTRY}:0.6.1`, true, old);
+      expect(text).to.match(/^[1-9]: [^]*older than 0\.5\.0: pgswarm-orders-pg2/);
+    }
+    expect(
+      calls()
+        .slice(before)
+        .filter((call) => call.includes('/services/')),
+    ).to.deep.equal([]);
+  });
 
   it('creates the network, the root key and the service', async () => {
     expect(await pgswarm('install --page')).to.match(/^0: .*\n[^]*web UI +through a tunnel/);

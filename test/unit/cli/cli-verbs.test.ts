@@ -22,7 +22,6 @@ import { type MemoryStore } from '../../support/memory-store';
 import {
   stoppedReport,
   running,
-  spec,
   withDurability,
   withReport,
   withSpec,
@@ -582,7 +581,14 @@ describe('commands', () => {
 
   describe('promote to a server whose archive is behind', () => {
     const promote = async (behindMs: number): Promise<string> => {
-      const archive = { last: null, failure: null, waiting: 1, pausedLeftMs: null, behindMs };
+      const archive = {
+        last: null,
+        failure: null,
+        waiting: 1,
+        pausedLeftMs: null,
+        hasWalOf: [],
+        behindMs,
+      };
       const target = withReport(pair, 'pg2', { archive: { ...archive, room: null, window: null } });
       return (await type('promote orders pg2 --wait 1', target)).text;
     };
@@ -941,17 +947,6 @@ describe('commands', () => {
       expect([ran.code, ran.state.request]).to.deep.equal([1, null]);
       expect(ran.text).to.match(/exceeds switchover\.maxLag .* the request has been withdrawn\.$/s);
       expect(ran.text).not.to.include('after 60 s');
-    });
-
-    it('keeps waiting for a target with an active promise', async () => {
-      let looks = 0;
-      const leased = running({ failover: { ...spec().failover, mode: 'automatic' } });
-      const promised = withReport(leased, 'pg2', { protocol: 1, promiseLeftMs: 14_500 });
-      const ran = await type('promote orders pg2', promised, {
-        acts: (situation) => ((looks += 1) > 40 ? done.acts(situation) : situation),
-      });
-      expect([ran.code, ran.state.primary]).to.deep.equal([0, 'pg2']);
-      expect(ran.text).to.include("extended the primary's lease");
     });
 
     it('tolerates a transient Docker error', async () => {

@@ -21,7 +21,7 @@ describe('cluster keys', () => {
   it('use the current set if no next set is mounted', async () => {
     const keys = await readClusterKeys(folder);
     expect(keys.controls).to.deep.equal([bytes(present)]);
-    keys.use({ usesNextKey: true });
+    keys.use({ activeKey: fingerprint(next.control) });
     expect(keys.replication).to.equal(present.replication);
   });
 
@@ -30,7 +30,7 @@ describe('cluster keys', () => {
     const keys = await readClusterKeys(folder);
     keys.use({ activeKey: fingerprint(next.control) });
     expect(keys.replication).to.equal(next.replication);
-    keys.use({ activeKey: fingerprint(present.control), usesNextKey: true });
+    keys.use({ activeKey: fingerprint(present.control) });
     expect(keys.replication).to.equal(present.replication);
   });
 
@@ -42,7 +42,7 @@ describe('cluster keys', () => {
     keys.registerPasswordFiles(passfile, without);
     expect(keys.controls).to.deep.equal([bytes(next), bytes(present)]);
     expect(keys.control).to.deep.equal(bytes(present));
-    keys.use({ usesNextKey: true });
+    keys.use({ activeKey: fingerprint(next.control) });
     expect([keys.control, keys.replication, keys.owner]).to.deep.equal([
       ...[bytes(next), next.replication, next.owner],
     ]);

@@ -47,6 +47,7 @@ const health = (
     cluster: 'orders',
     server: 'pg1',
     bootId: 'b',
+    protocol: 20,
     currentAssignment: null,
     volume: { kind: 'empty' },
     postgres,

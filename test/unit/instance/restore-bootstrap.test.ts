@@ -9,15 +9,7 @@ import { type ClusterSnapshot } from '../../../src/core/model/situation';
 import { buildClusterView } from '../../../src/core/reconcile/build-view';
 import { isActionSuperseded } from '../../../src/instance/next-action/action';
 import { surroundings, spec as plainSpec } from '../../support/swarm-objects';
-import {
-  afterRecord,
-  empty,
-  settle,
-  withReport,
-  withSpec,
-  withState,
-  withSwarm,
-} from '../../support/world';
+import { afterRecord, empty, settle, withSpec, withState, withSwarm } from '../../support/world';
 
 const TARGET = { time: '2026-11-21T17:14:59Z' };
 const ORDER: BootstrapRestoreConfig = {
@@ -174,14 +166,13 @@ describe('a cluster with spec.bootstrap.restore', () => {
     }
   });
 
-  it('unmounts the source archive when bootstrap is removed, unless the server is older', () => {
+  it('unmounts the source archive when bootstrap is removed', () => {
     const { situation } = settle(empty({ bootstrap }));
     const { bootstrap: _, ...spec } = situation.record.spec;
     const edited = { ...situation, record: { ...situation.record, spec } };
     const mountCounts = (from: typeof edited): unknown =>
       settle(from).situation.observation.swarm?.services.map((each) => mountsOf(each).length);
     expect(mountCounts(edited)).to.deep.equal([3, 3]);
-    expect(decide(withReport(edited, 'pg1', { protocol: 17 })).rule).to.equal('steady');
   });
 
   it('unmounts a source archive that keeps the server from starting', () => {

@@ -1,41 +1,12 @@
 import { expect } from 'chai';
-import { createLogger } from 'winston';
 import { type Report } from '../../../src/core/model/protocol';
 import { type ClusterSnapshot } from '../../../src/core/model/situation';
-import { HeartbeatHandler } from '../../../src/operator/cluster/heartbeat-handler';
-import { ClusterObservationTracker } from '../../../src/operator/cluster/memory';
-import { DecisionRecorder } from '../../../src/operator/cluster/recorder';
+import { leaderOf } from '../../support/leader';
 import { afterRecord, running, spec, withReport, withSpec } from '../../support/world';
 import { assignmentDigest } from '../../../src/adapters/control/codec';
 
 const TTL_MS = 5000;
 const pair = running({ failover: { ...spec().failover, mode: 'automatic', ttlMs: TTL_MS } });
-
-/** Creates an operator leader in the given situation. Watch requests use an outdated digest. */
-function leaderOf(situation: ClusterSnapshot, isCertain = true) {
-  let nowMs = 0;
-  const clock = { monotonicMs: () => (nowMs += 1), now: () => new Date(0) };
-  const memory = new ClusterObservationTracker({
-    ...{ clock, newUid: () => 'uid', image: 'pgswarm:test', fingerprints: () => null },
-    ...{ leaderEpoch: 1, onLeasesExpired: () => undefined, recorder: new DecisionRecorder() },
-  });
-  const { record, state, observation } = situation;
-  memory.applyEvent({ kind: 'records', record, state });
-  memory.applyEvent({ kind: 'taken-over', leasesForMs: 0 });
-  memory.applyEvent({ kind: 'swarm', seen: observation.swarm! });
-  for (const { report } of Object.values(observation.reports)) {
-    memory.applyEvent({ kind: 'report', report: { ...report, sequence: 1 } });
-  }
-  const answers = new HeartbeatHandler({
-    ...{ cluster: 'orders', memory, clock, log: createLogger({ silent: true }) },
-    ...{ areWritesConfirmed: () => isCertain, leadingLeftMs: () => 60_000 },
-    ...{ onSignificantReport: () => undefined },
-  });
-  const ask = (server: string, bootId = bootOf(server)) =>
-    answers.changedAssignment({ server, bootId, digest: 'what it was told before' });
-  const bootOf = (server: string): string => observation.reports[server]!.report.bootId;
-  return { answers, memory, ask, bootOf, close: () => memory.close() };
-}
 
 const reportOf = ({ observation }: ClusterSnapshot, server: string): Report =>
   observation.reports[server]!.report;

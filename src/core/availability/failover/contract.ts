@@ -6,7 +6,7 @@
  */
 import { isReceivingWal } from '../replication/cascade';
 import { hasDelayedReplay } from '../../model/delayed-standby';
-import { PROTOCOL_0_2_0, type LeaseContract } from '../../model/protocol';
+import { type LeaseContract } from '../../model/protocol';
 import { usesSharedStorage } from '../../swarm/storage/shared-storage';
 import { keepsRestarting, type ServerView, type ClusterView } from '../../model/situation';
 import { type ServerSpec } from '../../model/spec/spec';
@@ -165,15 +165,9 @@ export function countOptionalPeers(
 const withMaySkip = (maySkip: number, contract: LeaseContract): LeaseContract =>
   maySkip === 0 ? contract : { ...contract, maySkip };
 
-/**
- * Whether the primary runs a pgswarm version that supports skipping unreachable peers. If the
- * primary is not reporting, its last assignment still applies, so the stored value is used.
- */
-function canSkip(primary: ServerView | null, { state }: ClusterView): boolean {
-  const report = primary?.report ?? null;
-  if (report === null) return maxUnreachablePeers(state.contract) > 0;
-  return (report.protocol ?? 1) >= PROTOCOL_0_2_0;
-}
+/** If the primary is not reporting, its last assignment still applies, so the stored value is used. */
+const canSkip = (primary: ServerView | null, { state }: ClusterView): boolean =>
+  primary?.report != null || maxUnreachablePeers(state.contract) > 0;
 
 /**
  * Whether the server should be a peer, that is, one of the servers that the primary asks for lease

@@ -217,7 +217,6 @@ function detectUnusablePrimary(
   if (downMs(view) < (isFull ? 0 : UNUSABLE_MAX_MS)) return null;
   if (isKeptOutByClients(view, report)) return null;
   const detail = problem?.message ?? `PostgreSQL is ${postgres.state}`;
-  // Older operator versions parse the prefix of this message, so its wording must not change.
   return { reason: `it cannot run: ${detail}`, cause: 'unusable' };
 }
 

@@ -1,6 +1,7 @@
 /** Warns while the primary is running but could not be replaced, although the spec asks for that. */
 import { hasDelayedReplay } from '../../model/delayed-standby';
 import { type ClusterView } from '../../model/situation';
+import { isUnsupported } from '../../model/unsupported-servers';
 import {
   computeManagerQuorum,
   describeManagerQuorum,
@@ -46,6 +47,7 @@ function findManagerObstacle({ swarm, primary }: ClusterView): string | null {
 
 function findClusterObstacle(view: ClusterView): string | null {
   if (view.state.paused !== null) return 'the cluster is paused';
+  if (view.servers.some(isUnsupported)) return 'a server is older than pgswarm 0.5.0';
   if (view.state.contract === null) return 'it has not confirmed the failover settings';
   if (!isFencingQuorumReachable(view)) return 'too few standbys are reporting';
   // A promise only delays a failover.

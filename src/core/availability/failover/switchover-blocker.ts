@@ -7,7 +7,6 @@ import {
 } from '../../model/delayed-standby';
 import { bytesBehind, positionAt } from '../../postgres/position';
 import {
-  PROTOCOL_0_2_0,
   type PrimaryReport,
   type StandbyReport,
   type StreamingStandby,
@@ -141,11 +140,7 @@ function transientObstacle(
       because: `WAL replay on ${name} is blocked: ${asStandby.heldBy}`,
     };
   }
-  const isBound = state.contract !== null && (report?.protocol ?? 1) < PROTOCOL_0_2_0;
-  const promiseLeftMs = isBound ? (report?.promiseLeftMs ?? null) : null;
-  if (promiseLeftMs === null) return null;
-  const because = `${name} cannot be promoted for another ${(promiseLeftMs / 1000).toFixed(1)} s because it has just started up or has recently extended the primary's lease`;
-  return { reason: 'TargetPromised', because };
+  return null;
 }
 
 /**

@@ -126,7 +126,7 @@ function findUncopiedFiles(
   if (mayOmitBackups(report?.backups ?? []) && keepers.every(failsToCopyBackups)) {
     return { kind: 'unreported-backups' };
   }
-  const isWalCopied = keepers.some((each) => each.report?.archive?.hasWalOf?.includes(name));
+  const isWalCopied = keepers.some((each) => each.report?.archive?.hasWalOf.includes(name));
   return report?.archive == null || isWalCopied ? null : { kind: 'wal' };
 }
 

@@ -48,7 +48,6 @@ const MUST_MATCH_SOURCE = refuse('the data must match the source until the cutov
 const DATA_CHANGING = refuse('the data directories are being replaced');
 const NO_WRITER = refuse('clients could be left without a writable database');
 const NOT_ACTING = refuse('the operator is not making changes');
-const OLDER_RULES = wait('the older version would continue it under different rules');
 const ENDS_WORK = cancel('PostgreSQL is stopped, and its data is replaced');
 
 const PROMOTING = ['promoting'];
@@ -242,12 +241,4 @@ export const CONFLICTS: Readonly<Record<RequestKind, Row>> = {
   },
   handover: HANDOVER,
   operatorUpgrade: OPERATOR_UPGRADE,
-  downgrade: {
-    ...OPERATOR_UPGRADE,
-    ...cells(OLDER_RULES, 'update', 'restart', 'reclone', 'backup', 'drill', 'load', 'restore'),
-    ...cells(OLDER_RULES, 'pause', 'deletion'),
-    ...cells(refuse('the older version would open the cluster to clients'), 'import', 'cutover'),
-    ...cells(refuse('the older version would ignore it'), 'upgrade', 'undecidedUpgrade'),
-    rollback: refuse('the older version would start the outdated primary'),
-  },
 };

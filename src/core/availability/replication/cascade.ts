@@ -13,7 +13,6 @@ import { backoffMs } from '../../base/backoff';
 import { type Lsn } from '../../postgres/lsn';
 import { bytesBehind, positionAt } from '../../postgres/position';
 import { RECONNECT_TIMEOUT_MS, type UpstreamConnection } from '../../model/upstream-connections';
-import { PROTOCOL_0_2_0 } from '../../model/protocol';
 import {
   usesSharedStorage,
   findSharedStorageTakeoverBlocker,
@@ -161,13 +160,10 @@ const replicationTree = ({ spec, state }: ClusterView): ReplicationTree => ({
 
 /** Why this server must stream directly from the primary; null if it may cascade. */
 function directStreamingReason(view: ClusterView, server: ServerView): string | null {
-  const { name, spec, lastReport, asStandby } = server;
+  const { name, spec, asStandby } = server;
   // Until the standby reaches a consistent state, it may need WAL that is available only on the
   // primary.
   if (asStandby === null) return 'the server is not running as a standby yet';
-  if ((lastReport?.protocol ?? 1) < PROTOCOL_0_2_0) {
-    return 'the server runs an earlier pgswarm version that does not support cascading replication';
-  }
   if (spec.delayed?.replication === 'archive')
     return 'the standby receives WAL only from the archive';
   const { change, request } = view.state;
@@ -234,9 +230,6 @@ function checkUpstreamHealth(
       : `${name} is not responding`;
   }
   if (server.asStandby === null) return `${name} is not running as a standby`;
-  if ((server.report.protocol ?? 1) < PROTOCOL_0_2_0) {
-    return `${name} runs an earlier pgswarm version`;
-  }
   if (server.report.strayLsn !== undefined) {
     return `${name} has replayed WAL that diverges from its upstream's WAL`;
   }

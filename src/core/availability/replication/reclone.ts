@@ -1,5 +1,4 @@
 /** Handles user requests to replace a standby's data with a new copy from the primary. */
-import { PROTOCOL_0_2_0 } from '../../model/protocol';
 import { isReplicatingAsConfigured } from './following';
 import { isServerStuck } from '../../swarm/servers/unresponsive';
 import {
@@ -63,18 +62,6 @@ export function findRecloneBlocker(
 }
 
 /**
- * Returns an error message if the server's instance manager is too old to support recloning.
- * Returns null if recloning is supported or the server is not reporting.
- */
-export function checkRecloneSupport(
-  { name, report }: ServerView,
-  { spec }: ClusterView,
-): string | null {
-  if (report === null || (report.protocol ?? 1) >= PROTOCOL_0_2_0) return null;
-  return `${name} runs an earlier version of pgswarm that does not support recloning. To upgrade, run: pgswarm upgrade ${spec.cluster}`;
-}
-
-/**
  * Describes the outcome of a completed or obsolete reclone request. Returns null while the request
  * is pending.
  */
@@ -96,8 +83,6 @@ export function describeRecloneOutcome(
   if (volume?.kind === 'empty') {
     return `${name} has an empty data volume and will be cloned from the primary`;
   }
-  const because = checkRecloneSupport(server, view);
-  if (because !== null) return `${because}; the server's data was not changed`;
   if (report.reclonedFor !== id || !isReplicatingAsConfigured(server, view)) return null;
   return `${name} was recloned and is replicating from the primary`;
 }

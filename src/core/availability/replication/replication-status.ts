@@ -8,7 +8,7 @@ export interface ReplicationStatus {
   /** The upstream server. */
   readonly from: string;
   readonly state: StreamingStandby['state'];
-  /** The standby's `sync_state`. Earlier pgswarm versions omit this field. */
+  /** The standby's `sync_state`. */
   readonly synchronous?: SyncState;
   readonly positions: Readonly<Partial<Record<ReplicationStage, ReplicationStageStatus>>>;
 }

@@ -28,7 +28,7 @@ import { isSlotSyncEnabled, FAILOVER_SLOTS_MIN_VERSION } from '../../databases/l
 import { type LogicalSlotReport } from '../../postgres/types';
 import { hasReached, type Position } from '../../postgres/position';
 import { userParameters } from '../../databases/settings';
-import { PROTOCOL_0_2_0, type AssignedTask } from '../../model/protocol';
+import { type AssignedTask } from '../../model/protocol';
 import { isInReconnectGracePeriod, syncStateForNewPrimary } from './sync-candidates';
 import { type ServerView, type ClusterView } from '../../model/situation';
 import { cascadingStandbys } from './cascade';
@@ -44,9 +44,6 @@ const isUsableFailoverSlot = ({ failover, usable }: LogicalSlotReport): boolean 
 const hasSlotSync = ({ spec: { postgres } }: ClusterView): boolean =>
   isSlotSyncEnabled(userParameters(postgres), postgres.version);
 
-const supportsLogicalSlots = ({ report }: ServerView): boolean =>
-  (report?.protocol ?? 1) >= PROTOCOL_0_2_0;
-
 /**
  * Computes the value of `synchronized_standby_slots` that `server` uses as primary, either now or
  * after promotion. `slots` lists the physical slots on `server`.
@@ -57,7 +54,7 @@ export function synchronizedStandbySlots(
   slots: readonly string[],
 ): Pick<Extract<AssignedTask, { kind: 'primary' }>, 'subscribersAwait'> {
   const isSubscribed = [...slotsOf(server), ...slotsOf(view.primary)].some(isUsableFailoverSlot);
-  if (!isSubscribed || hasDelayedReplay(server.spec) || !supportsLogicalSlots(server)) return {};
+  if (!isSubscribed || hasDelayedReplay(server.spec) || server.report === null) return {};
   if (!hasSlotSync(view)) return { subscribersAwait: null };
   const awaited = standbysAwaited(view, server).map(({ name }) => slotName(name));
   // Ignore the stored slot list while the cluster is paused. The state record is not updated during
@@ -82,8 +79,9 @@ export function findSynchronizedSlotsToStore(
   view: ClusterView,
 ): { readonly slots: readonly string[] | null } | null {
   const { primary, state } = view;
-  if (primary?.asPrimary == null || primary.report?.currentAssignment?.term !== state.term)
-    {return null;}
+  if (primary?.asPrimary == null || primary.report?.currentAssignment?.term !== state.term) {
+    return null;
+  }
   const stored = storedAwaitedSlots(view);
   const reported = primary.report.subscribersAwait;
   if (reported === undefined) return stored === null ? null : { slots: null };
@@ -174,7 +172,7 @@ export function findOutdatedLogicalSlots(
   view: ClusterView,
   server: ServerView,
 ): Pick<Extract<AssignedTask, { kind: 'standby' }>, 'outdatedSlots'> {
-  if (view.primary?.asPrimary == null || !supportsLogicalSlots(server)) return {};
+  if (view.primary?.asPrimary == null || server.report === null) return {};
   const present = slotsOf(view.primary).filter(isUsableFailoverSlot);
   const standbySlots = slotsOf(server);
   const isAnyMissing = present.some((slot) => !standbySlots.some(({ name }) => name === slot.name));
@@ -219,7 +217,7 @@ export function listSlotsPendingSync(view: ClusterView): readonly string[] {
   const target = view.servers.find(({ name }) => name === change?.to);
   if (change?.phase !== 'checkpointing' || target === undefined || !hasSlotSync(view)) return [];
   const ageMs = view.nowMs - (view.situation.observation.phaseSinceMs ?? view.nowMs);
-  const cannotSync = hasDelayedReplay(target.spec) || !supportsLogicalSlots(target);
+  const cannotSync = hasDelayedReplay(target.spec) || target.report === null;
   if (cannotSync || ageMs > SLOT_SYNC_TIMEOUT_MS || view.primary?.report?.isLeaving === true) {
     return [];
   }
@@ -232,11 +230,8 @@ const slotsMissingOn = (view: ClusterView, target: ServerView): readonly Logical
   slotsOf(view.primary).filter((slot) => slot.usable && !hasCopy(target, slot, view));
 
 /** The names of the slots that promoting `target` would abandon. */
-export function listSlotsMissingOn(view: ClusterView, target: ServerView): readonly string[] {
-  const { protocol = 1, contents } = view.primary?.lastReport ?? {};
-  const slots = protocol < PROTOCOL_0_2_0 ? (contents?.slots ?? []) : slotsMissingOn(view, target);
-  return slots.map(({ name }) => name);
-}
+export const listSlotsMissingOn = (view: ClusterView, target: ServerView): readonly string[] =>
+  slotsMissingOn(view, target).map(({ name }) => name);
 
 /** The number of failover slots that would be lost by promoting `server`. */
 export const countMissingFailoverSlots = (view: ClusterView, server: ServerView): number =>
@@ -281,11 +276,10 @@ export function formatMissingSlotsWarning(view: ClusterView, successor: string |
  */
 export function buildSwitchoverWarnings(view: ClusterView, successor: string): readonly string[] {
   if (usesSharedStorage(view) && view.primary?.asPrimary != null) return [];
-  const { protocol = 1, contents } = view.primary?.lastReport ?? {};
+  const report = view.primary?.lastReport ?? null;
+  const contents = report?.contents;
   const target = view.servers.find(({ name }) => name === successor);
-  if (protocol < PROTOCOL_0_2_0 || target === undefined) {
-    return describeUnreplicatedObjects(contents);
-  }
+  if (report === null || target === undefined) return describeUnreplicatedObjects(contents);
   const tables =
     contents === undefined
       ? ['The primary has not reported whether it has unlogged tables, which would be emptied.']

@@ -1,5 +1,4 @@
 /** Checks whether the servers are ready to switch to a new root key. */
-import { PROTOCOL_0_2_0 } from '../../model/protocol';
 import { type ClusterView } from '../../model/situation';
 import { isContainerBeingReplaced, hasServiceDrifted } from '../../swarm/services/drift';
 import { findOperationBlocker } from '../operations/active';
@@ -33,17 +32,11 @@ export function describePendingServiceUpdate(view: ClusterView): string | null {
  */
 export function findKeyRotationBlocker(view: ClusterView): string | null {
   if (!isKeyActivationPending(view)) return null;
-  const { spec, state, primary, servers } = view;
+  const { spec, state, primary } = view;
   const operation = findOperationBlocker(view, 'keyRotation');
   if (operation !== null) return operation;
   const missing = describePendingServiceUpdate(view);
   if (missing !== null) return missing;
-  const old = servers.find(
-    ({ report }) => report !== null && (report.protocol ?? 1) < PROTOCOL_0_2_0,
-  );
-  if (old !== undefined) {
-    return `${old.name} runs an earlier version of pgswarm; run: pgswarm upgrade ${spec.cluster}`;
-  }
   const [role] = Object.entries(state.logins ?? {}).find(([, each]) => each.isOverlapping) ?? [];
   if (role !== undefined) {
     return `a password rotation for ${role} is in progress; run: pgswarm password ${spec.cluster} ${role} --finish`;

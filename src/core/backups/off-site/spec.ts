@@ -20,10 +20,6 @@ export function parseHostKey(line: string): { readonly type: string; readonly ke
   return type === undefined || key === undefined ? null : { type, key };
 }
 
-/** Whether a server older than 0.4.0 would write to the wrong place, or delete too much. */
-export const usesExtendedOffSiteSettings = (spec: RemoteArchiveSpec | undefined): boolean =>
-  (spec?.sftp ?? spec?.azure ?? spec?.retention) !== undefined;
-
 const locationOf = ({ s3, sftp, azure, volume }: Partial<RemoteArchiveSpec> = {}): string =>
   JSON.stringify([
     s3 && [s3Endpoint(s3), s3.bucket, s3.prefix],

@@ -1,10 +1,10 @@
 /** Computes the status of the off-site copy and evaluates the OffSiteCopy condition. */
 import { selectBaseBackups } from '../archive/backups';
-import { PROTOCOL_0_2_0, type OffSiteReport } from '../../model/protocol';
+import { type OffSiteReport } from '../../model/protocol';
 import { type ServerView, type ClusterView } from '../../model/situation';
 import { hasPlaceholder } from '../../swarm/storage/archive-disk';
 import { hasServiceDrifted } from '../../swarm/services/drift';
-import { chooseOffSiteUploader, isUploadSuspended, misreadsOffSiteSettings } from './uploader';
+import { chooseOffSiteUploader, isUploadSuspended } from './uploader';
 import { isDamagedEarlierDump, listSuspectParts } from './known-damage';
 import { findUnresolvedDrillFailure } from './drill-finding';
 import {
@@ -15,7 +15,7 @@ import {
 import { type Reason } from '../../base/reasons';
 import { formatRoundedDuration } from '../../model/evidence';
 
-/** The status of the off-site copy. Operators older than 0.3.0 omit the optional fields. */
+/** The status of the off-site copy. */
 export interface OffSiteStatus {
   /** The server responsible for uploads, or null if no server reports an upload status. */
   readonly server: string | null;
@@ -106,17 +106,14 @@ function contentsOf(
 
 function areOldKeysNeeded(
   view: ClusterView,
-  { oldKeyItems, countsAllSystems, obstacle, loss }: OffSiteStoreReport,
+  { oldKeyItems, obstacle, loss }: OffSiteStoreReport,
 ): boolean | null {
   if (oldKeyItems === null) return null;
   // A server that is still running with the previous secret could become the uploader and encrypt
   // new objects with the old key.
   if (oldKeyItems > 0 || view.servers.some((each) => hasServiceDrifted(each, view))) return true;
   // After a change of store, the previous one has the only backups. A damaged one may yet be repaired.
-  if (obstacle?.reason === 'NoBackup' || loss !== undefined) return null;
-  const { retiredSystems, majorUpgrade } = view.state;
-  const hasOtherSystems = retiredSystems.length > 0 || majorUpgrade?.original !== undefined;
-  return hasOtherSystems && countsAllSystems !== true ? null : false;
+  return obstacle?.reason === 'NoBackup' || loss !== undefined ? null : false;
 }
 
 /**
@@ -129,11 +126,6 @@ export function findOffSiteProblem(view: ClusterView): OffSiteProblem | null {
     const because =
       'uploads are suspended in this restored cluster; if no other cluster with this name still uses the store, set bootstrap.restore.upload to true';
     return { reason: 'RestoreSource', because };
-  }
-  const outdated = view.servers.find((each) => misreadsOffSiteSettings(each, view.spec));
-  if (outdated !== undefined) {
-    const because = `${outdated.name} runs an earlier version of pgswarm that does not support the settings in archive.remote`;
-    return { reason: 'ServersTooOld', because };
   }
   return (
     findDrillProblem(view) ??
@@ -181,11 +173,7 @@ function findUploaderProblem(view: ClusterView): OffSiteProblem | null {
     );
   }
   const { name, report } = uploader;
-  if ((report.protocol ?? 1) < PROTOCOL_0_2_0) {
-    const because = `${name} runs an earlier version of pgswarm that does not support off-site copies`;
-    return { reason: 'ServersTooOld', because };
-  }
-  const { remote, workers } = report;
+  const { remote } = report;
   if (remote === undefined) {
     return unknown('UploaderSilent', `${name} has not started uploading the off-site copy`);
   }
@@ -200,15 +188,10 @@ function findUploaderProblem(view: ClusterView): OffSiteProblem | null {
   if (remote.store !== undefined) {
     return withRecentError(findStoreProblem(view, remote.store, remote), remote);
   }
-  return workers === undefined
-    ? unknown(
-        'ServersTooOld',
-        `${name} runs an earlier version of pgswarm that does not verify the off-site copy`,
-      )
-    : withRecentError(
-        unknown('NotVerified', `${name} has not verified the contents of the off-site store yet`),
-        remote,
-      );
+  return withRecentError(
+    unknown('NotVerified', `${name} has not verified the contents of the off-site store yet`),
+    remote,
+  );
 }
 
 /** A recent error is not reported separately yet, but is the likely cause of an unknown state. */

@@ -8,9 +8,8 @@ import { isStreaming, type ServerView, type ClusterView } from '../../model/situ
 import { WAL_POSITION_MAX_AGE_MS } from './positions';
 import { type UploadContext } from '../../model/protocol/off-site-report';
 import { type Spec } from '../../model/spec/spec';
-import { PROTOCOL_0_4_0 } from '../../model/protocol';
 import { hasPlaceholder } from '../../swarm/storage/archive-disk';
-import { usesExtendedOffSiteSettings } from './spec';
+import { isUnsupported } from '../../model/unsupported-servers';
 import { isRestoringFromOwnBackup } from '../restore/bootstrap';
 
 /**
@@ -31,17 +30,13 @@ export function chooseOffSiteUploader(view: ClusterView): string | null {
   if (isUploadSuspended(spec)) return null;
   const chosen = chooseAmongServers(view);
   const server = servers.find(({ name }) => name === chosen);
-  return server !== undefined && misreadsOffSiteSettings(server, spec) ? null : chosen;
+  // An unsupported server might write to the wrong place, or delete too much.
+  return server !== undefined && isUnsupported(server) ? null : chosen;
 }
 
 /** Only the user knows whether the original of a restored cluster still writes to the same location. */
 export const isUploadSuspended = (spec: Spec): boolean =>
   !(spec.bootstrap?.restore?.upload ?? !isRestoringFromOwnBackup(spec));
-
-export const misreadsOffSiteSettings = ({ lastReport }: ServerView, { archive }: Spec): boolean =>
-  lastReport !== null &&
-  (lastReport.protocol ?? 1) < PROTOCOL_0_4_0 &&
-  usesExtendedOffSiteSettings(archive.remote);
 
 function chooseAmongServers(view: ClusterView): string | null {
   const { servers, state } = view;

@@ -2,8 +2,6 @@
 import { type SpecDraft } from '../../model/spec/draft';
 import { createFieldError, type ValidationFinding } from '../../model/spec/findings';
 import { type ImportSpec } from '../../model/types/import';
-import { PROTOCOL_0_3_0, type Report } from '../../model/protocol';
-import { type Spec } from '../../model/spec/spec';
 
 export function checkImportSpec({ bootstrap }: SpecDraft): ValidationFinding[] {
   if (bootstrap === undefined || 'restore' in bootstrap !== 'import' in bootstrap) return [];
@@ -19,7 +17,3 @@ export function checkImportSpec({ bootstrap }: SpecDraft): ValidationFinding[] {
 
 export const describeImport = ({ secret, databases, follow }: ImportSpec): string =>
   `${databases?.join(', ') ?? 'all databases'} from the server in the secret ${secret}${follow ? ', following its changes' : ''}`;
-
-/** An older instance manager would ignore the import and create an empty database. */
-export const canImport = ({ bootstrap }: Spec, report: Report | null): boolean =>
-  bootstrap?.import === undefined || (report?.protocol ?? 1) >= PROTOCOL_0_3_0;

@@ -25,9 +25,7 @@ export function chooseLinkedServers(view: ClusterView): readonly string[] {
   const standbys = listCurrentStandbys(view);
   if (primary === null) return [];
   if (standbys.length === 0 && (primary.lastReport?.contents?.unlogged.count ?? 0) > 0) return [];
-  const servers = [primary, ...standbys];
-  const canLink = servers.every(({ lastReport }) => lastReport?.majorUpgrade?.canLink === true);
-  return canLink ? servers.map(({ name }) => name) : [];
+  return [primary, ...standbys].map(({ name }) => name);
 }
 
 export const chooseUpgradeMethod = (view: ClusterView): UpgradeMethod =>

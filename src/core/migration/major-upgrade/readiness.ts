@@ -20,7 +20,7 @@ import { isMajorUpgradeActive } from '../../model/major-upgrade-task';
 import { type MajorUpgradeTask, type OriginalData } from '../../model/types/major-upgrade';
 import { buildOffSiteStatus, findOffSiteProblem } from '../../backups/off-site/status';
 import { formatMegabytes } from '../../base/quantities';
-import { PROTOCOL_0_4_0, type Report } from '../../model/protocol';
+import { type Report } from '../../model/protocol';
 import { type WalPosition } from '../../postgres/replication-types';
 import { getDataPosition, isWalEndReportPending } from '../../model/data-position';
 import { findLinkingDelay, listCurrentStandbys } from './linking';
@@ -135,11 +135,11 @@ function describeServerProblem(server: ServerView, view: ClusterView): string | 
 }
 
 function describeReportedProblem(report: Report, { state }: ClusterView): string | null {
-  const { kept, hasUndoCopy, canLink } = report.majorUpgrade ?? {};
+  const { kept, hasUndoCopy } = report.majorUpgrade ?? {};
   if (kept !== undefined || (hasUndoCopy === true && !isMajorUpgradeActive(state))) {
     return 'still has data from an earlier upgrade';
   }
-  if (canLink === true && report.server === state.primary && report.contents === undefined) {
+  if (report.server === state.primary && report.contents === undefined) {
     return 'has not inspected its databases yet';
   }
   const failure = report.problem ?? report.archive?.failure;
@@ -201,15 +201,14 @@ export function hasAllOldData(
     end === undefined ||
     (own !== null &&
       hasReached(own, end, { diverged: false, unknown: own.timeline > end.timeline }));
-  const { majorUpgrade, protocol = 1 } = server.report ?? {};
-  const kept = majorUpgrade?.kept;
+  const kept = server.report?.majorUpgrade?.kept;
   if (kept !== undefined) {
     const isUsable = kept.systemIdentifier === systemIdentifier && kept.canRevert;
     return isUsable && (kept.end === undefined || reachesEnd(kept.end));
   }
   return (
     getServerVolumeTag(server)?.systemIdentifier === systemIdentifier &&
-    (protocol < PROTOCOL_0_4_0 || reachesEnd(getDataPosition(server)))
+    reachesEnd(getDataPosition(server))
   );
 }
 
@@ -237,7 +236,6 @@ export function isUndoTargetPending({ state, servers }: ClusterView): boolean {
       getServerVolumeTag(server)?.systemIdentifier === original.systemIdentifier;
     const { report } = server;
     if (!isHolder || report?.problem !== null) return false;
-    if ((report.protocol ?? 1) < PROTOCOL_0_4_0) return false;
     return (
       ['starting', 'stopping'].includes(report.postgres.state) || isWalEndReportPending(server)
     );

@@ -173,7 +173,7 @@ export function describeUpgradeImpact(view: ClusterView): {
       warnings: ['Each server first copies its data for an undo, while clients are served.'],
     };
   }
-  return { downtime, warnings: view.servers.length > 1 ? describeStandbyGap(view) : [] };
+  return { downtime, warnings: [] };
 }
 
 /** Estimates for an undo: stopping and starting the servers, and the rate of WAL replay. */
@@ -197,25 +197,4 @@ export function describeUndoDowntime(
   // A standby begins its replay when the primary is running.
   const replayMs = ((isWaiting ? 2 : 1) * walBytes) / REPLAY_BYTES_PER_MS;
   return `Expected write downtime: about ${formatSeconds(UNDO_RESTART_MS + replayMs)}.`;
-}
-
-function describeStandbyGap({ servers, spec }: ClusterView): readonly string[] {
-  const newest = servers
-    .flatMap(({ lastReport }) => lastReport?.backups ?? [])
-    .filter(({ method, parent }) => method === 'base' && parent === null)
-    .toSorted((a, b) => a.startedAt.localeCompare(b.startedAt))
-    .at(-1);
-  const duration =
-    newest === undefined
-      ? 'about as long as a full base backup'
-      : `about ${formatSeconds(Date.parse(newest.stoppedAt) - Date.parse(newest.startedAt))}, judging by the last full base backup`;
-  const gap = `After the upgrade, there is no standby and no failover until a standby has been cloned. This takes ${duration}.`;
-  const durability = spec.replication.synchronous?.durability;
-  if (durability === undefined) return [gap];
-  return [
-    gap,
-    durability === 'required'
-      ? 'Because durability is required, every commit waits during that time.'
-      : 'Because durability is preferred, commits during that time are stored only on the primary.',
-  ];
 }

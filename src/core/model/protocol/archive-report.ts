@@ -27,21 +27,21 @@ export interface ArchiveReport {
   readonly room: VolumeSpace | null;
   /** The recovery window; null until it has been computed. */
   readonly window: RecoveryWindowReport | null;
-  /** How long the server has had unarchived WAL; 0 if it has none. Absent in earlier versions. */
+  /** How long the server has had unarchived WAL; 0 if it has none. */
   readonly behindMs?: number;
   /** The first WAL file in a gap that could not be repaired; absent if there is no such gap. */
   readonly missingFile?: string;
   /** A damaged segment after the newest backup, of which no server is known to have an intact copy. */
   readonly damagedSegment?: string;
-  /** The servers whose retained WAL is all in this archive too. Absent before 0.4.0. */
-  readonly hasWalOf?: readonly string[];
+  /** The servers whose retained WAL is all in this archive too. */
+  readonly hasWalOf: readonly string[];
 }
 
 /** The status of the off-site copy, reported by the server that uploads it. */
 export interface OffSiteReport {
   /** The number of WAL files and backups awaiting upload; null if not known yet. */
   readonly waiting: number | null;
-  /** The number of backups among them. Absent if there are none, and before version 0.4.0. */
+  /** The number of backups among them. Absent if there are none. */
   readonly waitingBackups?: number;
   /** Time since the oldest WAL awaiting upload was archived; null if all WAL is uploaded. */
   readonly behindMs: number | null;
@@ -49,10 +49,7 @@ export interface OffSiteReport {
   readonly backups: number;
   /** Describes the backup upload that is in progress, if any. */
   readonly progress?: string;
-  /**
-   * The state of the off-site store. Absent until its contents have been listed. Versions before
-   * 0.3.0 omit this field.
-   */
+  /** The state of the off-site store. Absent until its contents have been listed. */
   readonly store?: OffSiteStoreReport;
   readonly problem: (ServerProblem & { readonly forMs: number }) | null;
 }

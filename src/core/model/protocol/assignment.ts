@@ -48,7 +48,7 @@ export interface Assignment {
   readonly settings: InstanceSettings;
   /** Set if the cluster was restored or imported, so its data should contain `settings.database`. */
   readonly hasInheritedData?: true;
-  /** The spec generation from which the settings were derived. Older operators omit this field. */
+  /** The spec generation from which the settings were derived. */
   readonly generation?: number;
   /** The cluster's lease duration. An instance refuses promotion for this long after startup. */
   readonly ttlMs: number;
@@ -60,7 +60,7 @@ export interface Assignment {
   /**
    * The standby must stop receiving WAL from any source before it answers the roll call, and stay
    * disconnected while this flag is set. Its reported LSN is then final, and it acknowledges no
-   * commits even if the old primary is still running. Earlier versions ignore the flag.
+   * commits even if the old primary is still running.
    */
   readonly leaveUpstream?: true;
   /** The host names and addresses that clients use to connect to this server; absent if unknown. */
@@ -288,32 +288,29 @@ export interface HeartbeatResponse {
   readonly leaseMs: number | null;
   /**
    * The progress counters that the operator relays between the primary and its standbys, so that
-   * they can detect a rollback of the primary's volume. Absent before version 0.3.0.
+   * they can detect a rollback of the primary's volume.
    */
   readonly marks?: ReplicatedProgressMarkers;
   /** The last reported flush LSN of each server, used to advance slots. */
   readonly positions: Readonly<Record<string, Lsn>>;
   /** How long archiving must stay paused; null if it is not paused. */
   readonly archivePauseMs: number | null;
-  /**
-   * Information needed for off-site uploads, sent only to the uploading server. Added in version
-   * 0.3.0.
-   */
+  /** Information needed for off-site uploads, sent only to the uploading server. */
   readonly offSite?: UploadContext;
   /** Present if the store has its own retention policy and its contents are known. */
   readonly storedOffSite?: StoredOffSite;
-  /** The operator leader's wall-clock time (ISO 8601); absent in earlier versions. */
+  /** The operator leader's wall-clock time (ISO 8601). */
   readonly now?: string;
   /**
    * When the response was created, on the operator leader's monotonic clock. Used to detect
-   * responses that arrive out of order. Absent in earlier versions, which respond only to reports.
+   * responses that arrive out of order.
    */
   readonly atMs?: number;
 }
 
 /** The part of the spec from which an instance renders its configuration. */
 export interface InstanceSettings {
-  /** The PostgreSQL major version of the cluster's data. Older operators omit this field. */
+  /** The PostgreSQL major version of the cluster's data. */
   readonly version?: number;
   readonly parameters: Readonly<Record<string, string>>;
   readonly hba: readonly string[];
@@ -340,8 +337,7 @@ export interface InstanceSettings {
   readonly roles?: readonly RoleSpec[];
   readonly databases?: readonly DatabaseSpec[];
   /**
-   * The declared publications and subscriptions. Older operators omit this field, in which case
-   * none are dropped.
+   * The declared publications and subscriptions. If this is absent, none are dropped.
    */
   readonly logical?: LogicalReplicationSettings;
   /**
@@ -354,15 +350,7 @@ export interface InstanceSettings {
    * `logins` while the value is `pending`.
    */
   readonly inheritedPasswords?: 'pending' | 'recorded';
-  /**
-   * Tells the server to use the new keys during a key rotation. Set once every server has received
-   * them.
-   */
-  readonly usesNextKey?: true;
-  /**
-   * The fingerprint of the control key to use during a key rotation. It takes precedence over
-   * `usesNextKey`, which is ambiguous if a server still has the keys of the previous rotation.
-   */
+  /** The fingerprint of the control key to use. Set once every server has received the new keys. */
   readonly activeKey?: string;
   /** Set if clients must use TLS. */
   readonly isTlsRequired?: true;

@@ -36,12 +36,12 @@ export interface UpgradeFollowUp {
   readonly defersRebuild?: true;
   /** Delete the kept data directory of this system. */
   readonly release?: string;
-  /** Copy the archives of these retired systems from the peers. Absent before 0.5.0. */
+  /** Copy the archives of these retired systems from the peers. */
   readonly retained?: readonly string[];
   /** Delete the local archives of these systems. */
   readonly expired?: readonly string[];
   readonly expiredOffSite?: readonly string[];
-  /** Their records, with which the server checks the expiry. Absent before 0.5.0. */
+  /** Their records, with which the server checks the expiry. */
   readonly retired?: readonly RetiredSystem[];
 }
 
@@ -79,7 +79,7 @@ export interface MajorUpgradeReport {
   readonly version: number;
   /** The major versions in the server's image. */
   readonly installed: readonly number[];
-  /** Whether the server can make an undo copy and link its files. Absent before 0.4.0. */
+  /** Read only by 0.5.0 operators, which otherwise make no undo copies. */
   readonly canLink?: true;
   readonly hasUndoCopy?: true;
   /** `progress` is null once the copy is complete or has failed. */

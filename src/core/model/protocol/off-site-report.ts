@@ -57,7 +57,7 @@ export interface OffSiteStoreReport {
    */
   readonly listingMaxAgeMs: number;
   readonly restorableUntil: string | null;
-  /** The age of `restorableUntil`, measured without a wall clock. Absent before 0.5.0. */
+  /** The age of `restorableUntil`, measured without a wall clock. */
   readonly restorableAgeMs?: number;
   readonly obstacle: RestoreBlocker | null;
   /**
@@ -65,7 +65,7 @@ export interface OffSiteStoreReport {
    * unknown or the secret contains a single key.
    */
   readonly oldKeyItems: number | null;
-  /** Absent if `oldKeyItems` covers only the current system identifier, as in version 0.3.0. */
+  /** Read only by 0.5.0 operators, which otherwise distrust `oldKeyItems` after a major upgrade. */
   readonly countsAllSystems?: true;
   /** Prefixes of the IDs of the secret's encryption keys, starting with the current key. */
   readonly keyTags?: readonly string[];
@@ -80,7 +80,6 @@ export interface OffSiteStoreReport {
   readonly lostBackups?: readonly BackupSummary[];
   /** Present if the store records major upgrades or undos that led to this system. */
   readonly earlier?: EarlierCopies;
-  /** Absent before 0.4.0. */
   readonly catalogue?: OffSiteCatalogue;
 }
 
@@ -97,7 +96,7 @@ export interface OffSiteCatalogue {
   /** The IDs of many more backups, if the store has its own retention policy. */
   readonly ids?: readonly string[];
   readonly inventory: SegmentInventory;
-  /** The backups that the tiers keep, and their ancestors. Absent before 0.5.0. */
+  /** The backups that the tiers keep, and their ancestors. */
   readonly tierBackups?: readonly DatedBackup[] | undefined;
 }
 

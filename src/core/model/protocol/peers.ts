@@ -14,8 +14,7 @@ export interface LeaseExtensionRequest {
   readonly forMs: number;
   /**
    * The primary's position, sent while the standbys may lack commits that an override of
-   * `synchronous_standby_names` let pass. The peer passes it on to the operator. Absent before
-   * 0.5.0.
+   * `synchronous_standby_names` let pass. The peer passes it on to the operator.
    */
   readonly overrideNotice?: WalPosition;
 }

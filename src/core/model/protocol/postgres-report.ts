@@ -78,10 +78,7 @@ export interface LogicalReplicationReport {
   readonly subscriptions: readonly {
     readonly name: string;
     readonly database: string;
-    /**
-     * The subscription's OID; absent until the subscription has been created. Older versions omit
-     * this field.
-     */
+    /** The subscription's OID; absent until the subscription has been created. */
     readonly oid?: number;
     readonly tables: number;
     /** The number of tables whose initial copy is complete. */
@@ -185,9 +182,9 @@ export interface PrimaryReport {
   readonly pendingRestart: readonly string[];
   /** Free space on the data volume; absent if it could not be measured. */
   readonly freeBytes?: number;
-  /** Client connection counts. Older versions omit this field. */
+  /** Client connection counts. */
   readonly connections?: ClientConnectionCounts;
-  /** The PostgreSQL version, such as `17.6`. Older pgswarm versions omit this field. */
+  /** The PostgreSQL version, such as `17.6`. */
   readonly version?: string;
 }
 
@@ -207,7 +204,7 @@ export interface StreamingStandby {
   readonly sentLsn: Lsn | null;
   readonly flushedLsn: Lsn | null;
   readonly replayedLsn: Lsn | null;
-  /** The standby's write LSN. Older pgswarm versions omit this field and the ones below. */
+  /** The standby's write LSN. */
   readonly writtenLsn?: Lsn | null;
   /** The standby's write, flush and replay lag; null if not measured recently. */
   readonly writeDelayMs?: number | null;
@@ -224,7 +221,7 @@ export interface StandbyReport {
   readonly timeline: number;
   /**
    * The highest LSN that the standby has received. After startup, it is null until the standby has
-   * read all of its local WAL. Earlier pgswarm versions report the replay LSN during that time.
+   * read all of its local WAL.
    */
   readonly receivedLsn: Lsn | null;
   readonly replayedLsn: Lsn;
@@ -238,16 +235,14 @@ export interface StandbyReport {
   readonly isRefilling?: true;
   /** From `pg_stat_wal_receiver`; null if no WAL receiver is running. */
   readonly receiver: { readonly status: string; readonly host: string } | null;
-  /**
-   * The cascading standbys that stream from this server, if any. Older versions omit this field.
-   */
+  /** The cascading standbys that stream from this server, if any. */
   readonly standbys?: readonly StreamingStandby[];
   readonly pendingRestart: readonly string[];
   /** Free space on the data volume; absent if it could not be measured. */
   readonly freeBytes?: number;
-  /** Client connection counts. Older versions omit this field. */
+  /** Client connection counts. */
   readonly connections?: ClientConnectionCounts;
-  /** The PostgreSQL version, such as `17.6`. Older pgswarm versions omit this field. */
+  /** The PostgreSQL version, such as `17.6`. */
   readonly version?: string;
 }
 

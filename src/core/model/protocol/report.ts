@@ -35,8 +35,8 @@ export interface Report {
   readonly server: string;
   /** A random ID, generated each time the instance manager starts. */
   readonly bootId: string;
-  /** The instance manager's `PROTOCOL_VERSION`; absent means 1. */
-  readonly protocol?: number;
+  /** The instance manager's `PROTOCOL_VERSION`. */
+  readonly protocol: number;
   /**
    * Incremented for each report since the instance manager started. Duplicate and out-of-order
    * reports are ignored.
@@ -86,12 +86,12 @@ export interface Report {
   readonly loginsInData?: LoginRotations;
   /**
    * The status of the declared roles and databases, reported only by the primary. Absent if none
-   * are declared. Older versions omit this field.
+   * are declared.
    */
   readonly declared?: DeclaredObjectsReport;
   /**
    * The status of the publications and subscriptions, reported only by the primary. Absent if there
-   * are none. Older versions omit this field.
+   * are none.
    */
   readonly logical?: LogicalReplicationReport;
   /**
@@ -104,10 +104,7 @@ export interface Report {
    * reached the new primary.
    */
   readonly losslessTerm?: number;
-  /**
-   * Reported until the synchronous standbys have the commits that the override let pass. Absent
-   * before 0.5.0.
-   */
+  /** Reported until the synchronous standbys have the commits that the override let pass. */
   readonly syncOverride?: SyncOverride;
   /** The value of `VolumeLedger.overrideNotice`, which a server without a ledger also reports. */
   readonly primaryOverrideNotice?: OverrideNotice;
@@ -118,7 +115,7 @@ export interface Report {
   readonly strayLsn?: Lsn;
   /** Set if the server is stopped and will not start until its upstream answers. */
   readonly needsUpstream?: true;
-  /** Why the data directory cannot reach a consistent state on its own. Absent before 0.5.0. */
+  /** Why the data directory cannot reach a consistent state on its own. */
   readonly inconsistency?: 'rewind-interrupted' | 'wal-missing';
   /**
    * For a cascading standby, the name of its configured upstream, even if it is not currently
@@ -127,8 +124,8 @@ export interface Report {
   readonly follows?: string;
   readonly volume: VolumeReport;
   /**
-   * The metadata that the volume stores for rollback detection. Absent before version 0.3.0, and
-   * until the volume has been used with an operator of that version or later.
+   * The metadata that the volume stores for rollback detection. Absent until the volume has been
+   * used with an operator of version 0.3.0 or later.
    */
   readonly ledger?: VolumeLedger;
   /** The term in which this primary found that its volume had been rolled back. */
@@ -139,7 +136,7 @@ export interface Report {
    */
   readonly walEndLsn?: Lsn;
   readonly postgres: PostgresReport;
-  /** The assigned settings that are not in effect; absent in earlier versions. */
+  /** The assigned settings that are not in effect. */
   readonly settings?: SettingsReport;
   /** Progress of a long-running operation, such as `cloning from pg1, 120 of 300 MB`. */
   readonly busy: string | null;
@@ -149,17 +146,14 @@ export interface Report {
   readonly checkpointedFor: string | null;
   /**
    * Set while a requested checkpoint or a shutdown checkpoint that has already taken more than a
-   * second is making progress. Older versions omit this field.
+   * second is making progress.
    */
   readonly isCheckpointing?: true;
-  /** Set while a requested checkpoint has made no progress for 30 s. Older versions omit this field. */
+  /** Set while a requested checkpoint has made no progress for 30 s. */
   readonly isCheckpointStalled?: true;
   /** The server's address on the cluster network; absent while unknown. */
   readonly address?: string;
-  /**
-   * Set if PostgreSQL accepts TLS connections. Absent in earlier versions and in images without
-   * OpenSSL.
-   */
+  /** Set if PostgreSQL accepts TLS connections. Absent in images without OpenSSL. */
   readonly isEncrypted?: true;
   /** Set if pooling endpoints can verify the server's certificate. */
   readonly isVerifiable?: true;
@@ -173,20 +167,17 @@ export interface Report {
    * use.
    */
   readonly certificateExpiresAt?: string;
-  /** The enabled background workers; absent in reports of versions before 0.3.0. */
+  /** The enabled background workers. Absent only in the predictions of `reconcile/plan/model.ts`. */
   readonly workers?: readonly WorkerReport[];
-  /**
-   * The endpoints that are in contact with this server. Absent if the spec has no endpoint, or if the
-   * server or an endpoint predates 0.3.0.
-   */
+  /** The endpoints that are in contact with this server. Absent if the spec has no endpoint. */
   readonly endpoints?: readonly EndpointStatus[];
   /** Disk space on the data volume, reported even if PostgreSQL is stopped; null until measured. */
   readonly dataVolume: VolumeSpace | null;
-  /** Disk space in Docker's root directory. Absent if the data is on that disk, and before 0.5.0. */
+  /** Disk space in Docker's root directory. Absent if the data is on that disk. */
   readonly dockerDisk?: VolumeSpace;
   /** Set if `archive.remote.volume` is known to be stored on this server's node. */
   readonly isOffSiteVolumeLocal?: true;
-  /** The health of the data disk. Absent if unknown. Versions before 0.3.0 omit this field. */
+  /** The health of the data disk. Absent if unknown. */
   readonly dataDisk?: DiskHealth;
   /** The status of off-site uploads. Reported only by the server that performs them. */
   readonly remote?: OffSiteReport;
@@ -195,7 +186,7 @@ export interface Report {
   readonly archive: ArchiveReport | null;
   /** The progress of the current or most recent backup. */
   readonly backup: TaskProgress | null;
-  /** The progress of the most recent dump load, if any. Older versions omit this field. */
+  /** The progress of the most recent dump load, if any. */
   readonly load?: DumpLoadProgress | null;
   /** The progress of an import. Reported by the server that copies it, and then by the primary. */
   readonly import?: ImportReport;
@@ -203,9 +194,9 @@ export interface Report {
   readonly isClosedToClients?: true;
   /** The first 100 databases that do not allow connections, as in the source of a cutover. */
   readonly closedDatabases?: readonly string[];
-  /** Why the server may keep more than the retention policy requires. Absent before 0.5.0. */
+  /** Why the server may keep more than the retention policy requires. */
   readonly postponedDeletions?: readonly string[];
-  /** The major versions and the progress of an upgrade. Older versions omit this field. */
+  /** The major versions and the progress of an upgrade. */
   readonly majorUpgrade?: MajorUpgradeReport;
   /** The backups in the archive volume, oldest first. */
   readonly backups: readonly BackupSummary[];
@@ -229,12 +220,11 @@ export interface Report {
   readonly shared?: SharedStorageReport;
   /**
    * Collation mismatches and unreplicated objects. Absent until the databases have been inspected.
-   * Older versions omit this field.
    */
   readonly contents?: DatabaseWarningsReport;
   /**
    * The server's logical replication slots. Absent if there are none or they have not been checked
-   * yet. Older versions omit this field.
+   * yet.
    */
   readonly logicalSlots?: readonly LogicalSlotReport[];
   /**
@@ -245,16 +235,16 @@ export interface Report {
   readonly subscribersAwait?: readonly string[];
   /**
    * Recent interruptions, oldest first. Absent if there have been none since the instance manager
-   * started. Older versions omit this field.
+   * started.
    */
   readonly interruptions?: readonly PostgresInterruption[];
   /** Problems in PostgreSQL's statistics and catalogs. Absent until they have been read. */
   readonly findings?: readonly ActivityFinding[];
-  /** The defaults of `synchronous_commit` for roles and databases, if any. Absent before 0.5.0. */
+  /** The defaults of `synchronous_commit` for roles and databases, if any. */
   readonly commitDefaults?: readonly string[];
-  /** The latest sample of the sessions, without query text. Older versions omit this field. */
+  /** The latest sample of the sessions, without query text. */
   readonly activity?: ServerActivity;
-  /** Set while the postmaster does not answer new connections. Older versions omit this field. */
+  /** Set while the postmaster does not answer new connections. */
   readonly areConnectionsHanging?: true;
 }
 
@@ -266,7 +256,7 @@ export interface SharedStorageReport {
    */
   readonly canClone: boolean;
   readonly bytes: number;
-  /** The number of files. Absent if unknown. Older versions omit this field. */
+  /** The number of files. Absent if unknown. */
   readonly files?: number;
   /** Why the data cannot be copied; absent if it can. */
   readonly problem?: string;

@@ -51,7 +51,6 @@ export const REQUEST_ACTIONS = {
   keyRotation: 'switch to a new root key',
   handover: 'transfer the operator leadership',
   operatorUpgrade: 'update the operators',
-  downgrade: 'downgrade the operators to a version before 0.3.0',
 } as const;
 
 export type RequestKind = keyof typeof REQUEST_ACTIONS;

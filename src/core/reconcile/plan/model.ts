@@ -191,6 +191,7 @@ function initialReport({ record, state, observation }: ClusterSnapshot, server: 
     server,
     bootId: 'model',
     protocol: PROTOCOL_VERSION,
+    loginsInData: {},
     sequence: 1,
     currentAssignment: null,
     volume: before?.volume ?? { kind: 'empty' },

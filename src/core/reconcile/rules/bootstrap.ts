@@ -6,7 +6,7 @@ import { isSuccessor } from '../../backups/off-site/uploader';
 import { getAdoptedRetention, getDeclaredRetention } from '../../backups/retention/active-policy';
 import { highestReceivedLsn } from '../../availability/failover/candidate-wal';
 import { initialLeaseContract } from '../../availability/failover/contract';
-import { PROTOCOL_0_2_0, type Report, type VolumeTag } from '../../model/protocol';
+import { type Report, type VolumeTag } from '../../model/protocol';
 import { describeAbandonedLocation } from '../../availability/recovery-files/identity';
 import { withInheritedPasswords } from '../transitions/inherited-passwords';
 import { describeBootstrapRestore, RESTORE_REFUSALS } from '../../backups/restore/bootstrap';
@@ -30,7 +30,7 @@ import {
   isWalEndReportPending,
 } from '../../model/data-position';
 import { inheritTermHistory } from '../../availability/outdated-state/adoption';
-import { canImport, describeImport } from '../../migration/import/spec';
+import { describeImport } from '../../migration/import/spec';
 import { withImportTask } from '../../model/import-task';
 import { type Spec } from '../../model/spec/spec';
 import { type Reason } from '../../base/reasons';
@@ -67,11 +67,9 @@ function whyUnknown(server: ServerView, view: ClusterView): string | null {
 
 /**
  * Whether the server is undoing an in-place restore that was never accepted. Until it has finished,
- * its report describes the restored copy rather than the original data. Returns false for earlier
- * pgswarm versions, which keep the restored copy until the cluster has a primary.
+ * its report describes the restored copy rather than the original data.
  */
-const isRevertingRestore = ({ restored, protocol = 1 }: Report): boolean =>
-  restored !== null && protocol >= PROTOCOL_0_2_0;
+const isRevertingRestore = ({ restored }: Report): boolean => restored !== null;
 
 function describeLostServerAdvice(view: ClusterView): string {
   const hasData = view.servers.some((server) => getServerVolumeTag(server) !== null);
@@ -194,11 +192,9 @@ function describeInitialization({ primary, bootstrap }: Spec): {
 }
 
 /** Returns why an import is not making progress. The error of an earlier attempt is ignored. */
-function findImportFailure({ name, report }: ServerView, { spec }: ClusterView): string | null {
+function findImportFailure({ report }: ServerView, { spec }: ClusterView): string | null {
   if (spec.bootstrap?.import === undefined || report === null || report.busy !== null) return null;
-  return canImport(spec, report)
-    ? (report.problem?.message ?? null)
-    : `${name} runs an earlier version of pgswarm that cannot import a server; use a newer image`;
+  return report.problem?.message ?? null;
 }
 
 function findRestoreRefusal(view: ClusterView): string | null {

@@ -1,6 +1,6 @@
 /** Rules that report on the declared roles, databases, publications and subscriptions. */
 import { nonEmpty } from '../../base/objects';
-import { PROTOCOL_0_2_0, PROTOCOL_0_3_0, type Report } from '../../model/protocol';
+import { type Report } from '../../model/protocol';
 import { quoteSqlIdentifier } from '../../databases/declared';
 import {
   describeMissingDatabase,
@@ -18,21 +18,8 @@ import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { formatNameList } from '../../postgres/contents';
 
 interface Difference {
-  readonly reason: 'BeingMade' | 'ServersTooOld' | 'StatementRefused';
+  readonly reason: 'BeingMade' | 'StatementRefused';
   readonly sentence: string;
-}
-
-function findUnsupportedFields(
-  { roles = [] }: ClusterView['spec'],
-  protocol: number,
-): string | null {
-  if (protocol < PROTOCOL_0_2_0) return '`spec.roles` and `spec.databases`';
-  const isUsed = roles.some(
-    ({ name, attributes }) => attributes !== undefined || name === 'postgres',
-  );
-  return isUsed && protocol < PROTOCOL_0_3_0
-    ? '`roles[].attributes` and `postgres.networkSuperuser`'
-    : null;
 }
 
 /** Even without lists, inherited data must be checked, and locking the last role can fail. */
@@ -48,11 +35,6 @@ function findDifference({ spec, primary }: ClusterView): Difference | null {
   if (report === null || report.postgres.state !== 'primary') return null;
   if (!isResultRequired(spec, report)) return null;
   const name = primary?.name ?? '';
-  const unsupported = findUnsupportedFields(spec, report.protocol ?? 1);
-  if (unsupported !== null) {
-    const sentence = `${name} runs an earlier version of pgswarm that does not support ${unsupported}; run: pgswarm upgrade ${spec.cluster}`;
-    return { reason: 'ServersTooOld', sentence };
-  }
   const { isDone = false, problem = null } = report.declared ?? {};
   if (!isDone) {
     return { reason: 'BeingMade', sentence: `${name} is reconciling roles and databases` };
@@ -65,7 +47,6 @@ function findDifference({ spec, primary }: ClusterView): Difference | null {
 interface LogicalDifference {
   readonly reason:
     | 'BeingMade'
-    | 'ServersTooOld'
     | 'StatementRefused'
     | 'ReplicaIdentityMissing'
     | 'SubscriptionStandsStill'
@@ -76,14 +57,9 @@ interface LogicalDifference {
 function findLogicalDifference({ spec, state, primary }: ClusterView): LogicalDifference | null {
   const report = primary?.report ?? null;
   if (report === null || report.postgres.state !== 'primary') return null;
-  const { publications = [], subscriptions = [], roles = [] } = spec;
+  const { publications = [], subscriptions = [] } = spec;
   const isWanted = publications.length + (state.isHeldCopy ? 0 : subscriptions.length) > 0;
-  const isKnown = (report.protocol ?? 1) >= PROTOCOL_0_2_0;
   const name = primary?.name ?? '';
-  if (!isKnown && (isWanted || roles.some(({ replication }) => replication === true))) {
-    const sentence = `${name} runs an earlier version of pgswarm that does not support \`spec.publications\` and \`spec.subscriptions\`; run: pgswarm upgrade ${spec.cluster}`;
-    return { reason: 'ServersTooOld', sentence };
-  }
   if (isWanted && report.logical?.isDone !== true) {
     const sentence = `${name} is reconciling publications and subscriptions`;
     return { reason: 'BeingMade', sentence };

@@ -4,8 +4,7 @@ import { hasStaleServerList, isInContact } from '../../swarm/endpoint/discovery'
 import { listEndpointStatuses } from '../../swarm/endpoint/health';
 import { type EndpointKind } from '../../model/types/endpoint';
 import { type ObservedService, type ObservedTask } from '../../model/observation';
-import { PROTOCOL_0_2_0, PROTOCOL_0_3_0 } from '../../model/protocol';
-import { type ServerView, type ClusterView } from '../../model/situation';
+import { type ClusterView } from '../../model/situation';
 import { type DesiredService } from '../../model/steps';
 import { resolveNode } from '../../model/node-selection';
 import {
@@ -119,7 +118,6 @@ const isAwaitingProxySupport = (view: ClusterView): boolean =>
   view.spec.endpoint?.pooling === 'none' &&
   (findProxySubnet(view.spec, view.swarm).proxySubnet === undefined ||
     view.primary?.asPrimary == null ||
-    findOutdatedServer(view) !== null ||
     findServiceDrifts(view).length > 0 ||
     view.servers.some((server) => isContainerBeingReplaced(server, view)));
 
@@ -193,15 +191,6 @@ function findStoppedEndpoints(view: ClusterView): readonly StoppedEndpoint[] | n
   return view.swarm === null || found.length === 0 ? null : found;
 }
 
-function findOutdatedServer(view: ClusterView): ServerView | null {
-  if (endpointsOf(view) === null) return null;
-  const isProxy = view.spec.endpoint?.pooling === 'none';
-  const required = isProxy ? PROTOCOL_0_3_0 : PROTOCOL_0_2_0;
-  return (
-    view.servers.find(({ report }) => report !== null && (report.protocol ?? 1) < required) ?? null
-  );
-}
-
 /**
  * Explains why a selector in `endpoint.nodes` cannot be resolved, or returns null if every selector
  * resolves.
@@ -221,14 +210,6 @@ export const endpointRules: readonly Rule[] = [
     when: findEndpointNodeProblem,
     because: (problem) => problem,
     condition: notReady('NodeUnresolved'),
-  }),
-  rule<ServerView>({
-    id: 'endpoint-too-old',
-    about: 'A server runs an earlier version of pgswarm that does not support endpoints.',
-    when: findOutdatedServer,
-    because: ({ name }, { spec }) =>
-      `${name} runs an earlier version of pgswarm that does not support ${spec.endpoint?.pooling === 'none' ? 'pooling: none' : 'endpoints'}; run: pgswarm upgrade ${spec.cluster}`,
-    condition: notReady('ServersTooOld'),
   }),
   rule<true>({
     id: 'endpoint-network-create',

@@ -45,6 +45,7 @@ import { pendingMajorUpgradeRules } from './major-upgrade-pending';
 import { membershipRules, pendingMembershipRules } from './membership';
 import { strayTimelineRules } from './stray-timeline';
 import { type Rule } from './rule';
+import { unsupportedServerRules } from './unsupported-servers';
 
 export interface RuleGroup {
   readonly name: string;
@@ -58,6 +59,11 @@ export const RULE_GROUPS: readonly RuleGroup[] = [
     name: 'Deletion',
     why: 'No other rule applies to a cluster that is being deleted, so nothing recreates what these rules remove.',
     rules: deletionRules,
+  },
+  {
+    name: 'Unsupported servers',
+    why: 'Every later rule assumes that the servers run version 0.5.0 or later.',
+    rules: unsupportedServerRules,
   },
   {
     name: 'Outdated state',

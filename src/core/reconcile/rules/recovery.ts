@@ -42,9 +42,7 @@ export const disasterRecoveryRules: readonly Rule[] = [
     about: 'Records the password rotation state of the roles that already exist in the database.',
     when: ({ state, primary }) => {
       if (state.inheritedPasswords !== 'pending' || primary?.asPrimary == null) return null;
-      const { loginsInData, workers } = primary.report ?? {};
-      // Servers older than version 0.3.0 do not report password rotations.
-      return loginsInData ?? (workers === undefined ? {} : null);
+      return primary.report?.loginsInData ?? null;
     },
     because: () => 'the primary has started with existing database roles',
     steps: (found, { state }) =>

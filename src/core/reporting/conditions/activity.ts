@@ -1,7 +1,7 @@
 /** Conditions on what applications experience, from the findings of each server's activity worker. */
 import { describeCorruption } from '../../databases/activity/corruption';
 import { describeExhaustedPool } from '../../swarm/endpoint/health';
-import { PROTOCOL_0_4_0, type ActivityFinding, type Report } from '../../model/protocol';
+import { type ActivityFinding, type Report } from '../../model/protocol';
 import {
   checkRunningServers,
   NO_PRIMARY_RESULT,
@@ -10,7 +10,6 @@ import {
 } from '../../model/evidence';
 import {
   createFailedResult,
-  createInactiveResult,
   createPassedResult,
   pickWorstResult,
   type ConditionCheck,
@@ -23,14 +22,8 @@ export const ACTIVITY_MEASUREMENT: MeasurementDefinition = {
   maxAgeMs: 60_000,
 };
 
-function checkEvidence(report: Report): ConditionCheckResult | null {
-  const { server, protocol = 1, workers, findings } = report;
-  if (protocol >= PROTOCOL_0_4_0 && workers !== undefined) {
-    return requireFreshMeasurement(report, ACTIVITY_MEASUREMENT, findings);
-  }
-  const message = `${server} runs an earlier version of pgswarm and does not report its activity`;
-  return createInactiveResult('NotReported', message);
-}
+const checkEvidence = (report: Report): ConditionCheckResult | null =>
+  requireFreshMeasurement(report, ACTIVITY_MEASUREMENT, report.findings);
 
 const checkFindings = (
   report: Report,

@@ -160,8 +160,7 @@ export const checkOffSiteCopy: ConditionCheck = (view) => {
   const problem = findOffSiteProblem(view);
   if (problem === null) return createPassedResult('the off-site copy is restorable and up to date');
   const { reason, because } = problem;
-  if (!('isUnknown' in problem)) return createFailedResult(reason, because);
-  return reason === 'ServersTooOld'
-    ? createInactiveResult('NotReported', because)
-    : createUnknownResult(reason, because);
+  return 'isUnknown' in problem
+    ? createUnknownResult(reason, because)
+    : createFailedResult(reason, because);
 };

@@ -17,7 +17,7 @@ const FAILING_AFTER_MS = 60_000;
 
 export const checkWorkersHealthy: ConditionCheck = ({ servers }) =>
   checkServers(servers, (report) =>
-    report.workers === undefined
+    report.workers === undefined || report.workers.length === 0
       ? createMissingMeasurementResult(report, 'its workers')
       : pickWorstResult(report.workers.map((worker) => evaluateWorker(report.server, worker))),
   ) ?? createPassedResult('no background worker has been failing for more than a minute');

@@ -144,7 +144,7 @@ export const hasAnnouncedProblem = ({ problems }: Announced): boolean =>
 
 function listTopics(status: ClusterStatus): readonly Topic[] {
   // A server behind a failing link only seems to be down, so the remedies for that would be risky.
-  const overlay = status.warnings?.find(({ reason }) => reason === 'OverlayFailing');
+  const overlay = status.warnings.find(({ reason }) => reason === 'OverlayFailing');
   const topics = status.conditions.map((condition) => ({
     name: condition.type,
     verdict: judge(condition, status),
@@ -160,7 +160,7 @@ function listTopics(status: ClusterStatus): readonly Topic[] {
   const clients = topics.find(({ name }) => name === 'ClientsServed');
   if (clients === undefined) return topics;
   const warned = WARNING_TOPICS.map(({ reasons, ...texts }): Topic => {
-    const warning = status.warnings?.find(({ reason }) => reasons.includes(reason));
+    const warning = status.warnings.find(({ reason }) => reasons.includes(reason));
     if (warning !== undefined && clients.verdict !== 'unknown') {
       return { ...clients, ...texts, verdict: 'failing', message: warning.message };
     }
@@ -171,7 +171,7 @@ function listTopics(status: ClusterStatus): readonly Topic[] {
 
 /** Without a primary, `Ready` says why no standby takes over. */
 function buildFailoverTopic({ warnings }: ClusterStatus, topics: readonly Topic[]): Topic {
-  const warning = warnings?.find(({ reason }) => reason === 'FailoverUnavailable');
+  const warning = warnings.find(({ reason }) => reason === 'FailoverUnavailable');
   const isReady = topics.some(({ name, verdict }) => name === 'Ready' && verdict === 'well');
   const verdict = warning === undefined ? 'well' : 'failing';
   return {

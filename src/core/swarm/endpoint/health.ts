@@ -11,7 +11,7 @@ interface Finding {
   readonly message: string;
 }
 
-/** Undefined if the primary is not reporting, or if it or an endpoint predates 0.3.0. */
+/** Undefined if the primary is not reporting. */
 export function listEndpointStatuses({
   primary,
   desired,

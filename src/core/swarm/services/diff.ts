@@ -1,6 +1,6 @@
 /**
  * Compares a desired service with the one that Docker reports. Every field that pgswarm sets is
- * compared, except those in `DEFERRED`. Docker's defaults (`Isolation`, `Runtime`, `FailureAction`)
+ * compared. Docker's defaults (`Isolation`, `Runtime`, `FailureAction`)
  * and user additions are ignored. Both specs are first flattened into `path → value` pairs, called
  * facts.
  */
@@ -140,15 +140,8 @@ const DISPLAY_NAMES: Readonly<Record<string, string>> = {
 /** Lists of scalars whose order is insignificant. */
 const UNORDERED: ReadonlySet<string> = new Set(['Aliases', 'CapabilityDrop']);
 
-/**
- * These fields are not compared, and are written only when the service is next updated for another
- * reason. Otherwise, upgrading the operators would restart endpoints created by version 0.2.0 and
- * disconnect their clients.
- */
-const DEFERRED: ReadonlySet<string> = new Set(['Sysctls']);
-
 function flattenToFacts(value: unknown, place: Place, networkIds: NetworkIds): readonly Fact[] {
-  if (value === null || value === undefined || DEFERRED.has(place.field)) return [];
+  if (value === null || value === undefined) return [];
   const collection = COLLECTIONS[place.field];
   if (collection !== undefined) return itemFacts(collection, value, place, networkIds);
   if (Array.isArray(value)) {

@@ -1,5 +1,4 @@
 /** Detects Swarm services that have drifted from the spec or are being updated. */
-import { PROTOCOL_0_4_0 } from '../../model/protocol';
 import { type DesiredService } from '../../model/steps';
 import { RESTORE_SOURCE_MOUNT_PATH } from './desired';
 import { diffServiceSpec, describeUnexpectedMount, type NetworkIds } from './diff';
@@ -17,17 +16,17 @@ export interface ServiceDrift {
 
 /**
  * The archive from which the cluster was bootstrapped stays mounted until `bootstrap` is removed, so
- * that a restore does not end with a restart. Earlier versions keep it until their update. It is
- * not kept if Docker fails to mount something, because the archive may have been removed since.
+ * that a restore does not end with a restart. It is not kept if Docker fails to mount something,
+ * because the archive may have been removed since.
  */
 const isKeptSourceMount = (
   path: string,
-  { lastReport, service }: ServerView,
+  { service, lastReport }: ServerView,
   { spec, swarm }: ClusterView,
 ): boolean =>
   path === describeUnexpectedMount(RESTORE_SOURCE_MOUNT_PATH) &&
   !/mount/i.test(findLastStartError(swarm, service?.name) ?? '') &&
-  (spec.bootstrap?.restore !== undefined || (lastReport?.protocol ?? 1) < PROTOCOL_0_4_0);
+  (spec.bootstrap?.restore !== undefined || lastReport === null);
 
 /** The services that differ from their desired spec, with standbys before the primary. */
 export function findServiceDrifts(view: ClusterView): readonly ServiceDrift[] {

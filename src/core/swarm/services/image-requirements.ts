@@ -26,7 +26,7 @@ function toPatterns(library: string, { databases = [] }: Spec): readonly string[
   return declared.length === 0 ? [library] : declared.map((each) => each.replace('=', '-'));
 }
 
-/** The paths are shell patterns. Servers before 0.4.0 do not report the libraries of their extensions. */
+/** The paths are shell patterns. */
 export function listRequiredFiles(view: ClusterView): readonly string[] {
   const { spec, servers } = view;
   const preloaded = (userParameters(spec.postgres)['shared_preload_libraries'] ?? '')

@@ -11,6 +11,7 @@ const ARCHIVE: ArchiveReport = {
   failure: null,
   waiting: 0,
   pausedLeftMs: null,
+  hasWalOf: [],
   room: null,
   window: null,
 };

@@ -137,11 +137,6 @@ describe('a standby with an upstream', () => {
       because: /diverges from its upstream's WAL/,
     },
     {
-      name: 'runs an earlier version',
-      situation: withReport(tree, 'pg2', { protocol: 1 }),
-      because: /earlier pgswarm version/,
-    },
-    {
       name: 'has become a delayed standby',
       situation: withSpec(tree, {
         servers: SERVERS.map((server) =>

@@ -10,7 +10,7 @@ import {
   maxUnreachablePeers,
 } from '../../../../src/core/availability/failover/contract';
 import { simulateStep } from '../../../../src/core/reconcile/plan/model';
-import { PROTOCOL_VERSION, type LeaseContract } from '../../../../src/core/model/protocol';
+import { type LeaseContract } from '../../../../src/core/model/protocol';
 import { type ClusterSnapshot } from '../../../../src/core/model/situation';
 import { buildClusterView } from '../../../../src/core/reconcile/build-view';
 import { type ServerSpec } from '../../../../src/core/model/spec/spec';
@@ -76,12 +76,10 @@ describe('a lease contract', () => {
     expect(told(trio)).to.deep.equal({ ...several, revision: 2 });
   });
 
-  it('does not allow skipping if the primary does not support it', () => {
+  it('records that peers may be skipped before it tells the primary', () => {
     const trio = withServers(NAMES.slice(0, 3));
-    const earlier = withReport(trio, 'pg1', { protocol: 1 });
-    const settled = written(heard(written(earlier)));
-    expect(settled.state!.contract).to.deep.equal({ ttlMs: 5000, peers: ['pg2', 'pg3'] });
-    const renewed = withReport(settled, 'pg1', { protocol: PROTOCOL_VERSION });
+    const contract = { ttlMs: 5000, peers: ['pg2', 'pg3'] };
+    const renewed = { ...trio, state: { ...trio.state!, contract } };
     // The state record must be updated before the primary.
     expect(maxUnreachablePeers(told(heard(renewed)))).to.equal(0);
     const later = heard(written(renewed));
@@ -107,9 +105,6 @@ describe('a lease contract', () => {
           (peers) => (now: ClusterSnapshot) =>
             withSpec(now, { servers: ['pg1', ...peers].map(serverOf) }),
         ),
-      fc
-        .constantFrom(PROTOCOL_VERSION, 1)
-        .map((protocol) => (now: ClusterSnapshot) => withReport(now, 'pg1', { protocol })),
     );
     fc.assert(
       fc.property(fc.array(event, { maxLength: 30, size: 'max' }), (events) => {

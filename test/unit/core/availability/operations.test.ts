@@ -348,23 +348,14 @@ describe('the load of a file', () => {
 });
 
 describe('replacing the operators', () => {
-  async function replace(situation: ClusterSnapshot, image: string): Promise<string> {
+  async function replace(situation: ClusterSnapshot): Promise<string> {
     const output = recordingOutput();
-    await awaitOperatorReplacement(portsOf(await world(situation), output), image);
+    await awaitOperatorReplacement(portsOf(await world(situation), output));
     return output.text();
   }
 
-  it('is refused for a version that would open an import to clients', async () => {
-    const [following] = RUNNING.import as [ClusterSnapshot];
-    const { message } = await failureOf(
-      replace(following, 'registry.test:5000/pgswarm:0.2.0-pg17'),
-    );
-    expect(message).to.include('the older version would open the cluster to clients');
-    expect(await replace(following, 'pgswarm:0.3.0-pg17')).to.equal('');
-  });
-
   it('waits for a switchover, but not forever', async () => {
-    expect(await replace(RUNNING.switchover[0]!, 'pgswarm:dev')).to.match(
+    expect(await replace(RUNNING.switchover[0]!)).to.match(
       /waiting because .*Continuing although/s,
     );
   });

@@ -107,8 +107,7 @@ describe('logical subscribers', () => {
     expect(awaitedIn(streaming(on, []))).to.deep.equal(['pgswarm_pg2', 'pgswarm_pg3']);
   });
 
-  it('do not wait if slot synchronization is unsupported or disabled', () => {
-    expect(awaitedIn(withReport(subscribed, 'pg1', { protocol: 1 }))).to.equal(undefined);
+  it('do not wait if slot synchronization is disabled', () => {
     const refused = { wal_level: 'logical', hot_standby_feedback: 'off' };
     const postgres = { ...POSTGRES, parameters: refused };
     expect(awaitedIn(withSpec(subscribed, { postgres }))).to.equal(null);

@@ -79,18 +79,6 @@ describe('the off-site status', () => {
     );
   });
 
-  it('does not release the old key on the word of a server that ignores retired systems', () => {
-    const retiredSystems = [{ systemIdentifier: '1', at: cluster.now, hasDumps: false }];
-    const isNeeded = (store: Partial<OffSiteStoreReport>): unknown => {
-      const situation = withReport(cluster, 'pg2', listed(store));
-      const view = buildClusterView(situation, { ...cluster.state!, retiredSystems });
-      return buildOffSiteStatus(view).offSite?.oldKeysNeeded;
-    };
-    expect(isNeeded({ oldKeyItems: 0 })).to.equal(null);
-    expect(isNeeded({ oldKeyItems: 1 })).to.equal(true);
-    expect(isNeeded({ oldKeyItems: 0, countsAllSystems: true })).to.equal(false);
-  });
-
   it('delays a major upgrade as soon as an upload fails', () => {
     const problem = {
       reason: 'RemoteUnreachable',
@@ -339,7 +327,14 @@ describe('the off-site status', () => {
   it('moves uploads away from a standby whose archive keeps failing or hangs', () => {
     const uploaderWith = (forMs: number, behindMs = 0): string | null => {
       const failure = { reason: 'ArchiveFailed', message: 'denied', file: '', forMs } as const;
-      const idle = { last: null, waiting: 0, pausedLeftMs: null, room: null, window: null };
+      const idle = {
+        last: null,
+        waiting: 0,
+        pausedLeftMs: null,
+        hasWalOf: [],
+        room: null,
+        window: null,
+      };
       return chooseOffSiteUploader(viewWith({ archive: { ...idle, failure, behindMs } }));
     };
     expect([uploaderWith(1000), uploaderWith(30_000), uploaderWith(0, 60_000)]).to.deep.equal([

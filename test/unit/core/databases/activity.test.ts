@@ -31,7 +31,7 @@ import {
   isClusterRunningAsDeclared,
   type ClusterStatus,
 } from '../../../../src/core/reporting/status';
-import { healthy, withReports } from '../../../support/healthy';
+import { healthy } from '../../../support/healthy';
 import { running, spec, withReport, withSpec, withState } from '../../../support/world';
 
 const YOUNG = { database: 'app', age: 1000, freezeAge: 200_000_000 };
@@ -264,26 +264,19 @@ describe('the conditions on activity', () => {
     const login = { ...LOGIN, canLogin: false };
     const now = withPrimary({ findings: find({ logins: [login] }) });
     expect(now.phase).to.equal('Ready');
-    expect(now.warnings?.map(({ reason }) => reason)).to.deep.equal(['LoginBlocked']);
+    expect(now.warnings.map(({ reason }) => reason)).to.deep.equal(['LoginBlocked']);
   });
 
   it('name a stopped background process on a standby', () => {
     const found = ['S', 'T'].map((state) =>
       findStoppedProcess({ pid: 7, type: 'startup' }, { state, switches: 0 }),
     );
-    const { warnings = [] } = status(
+    const { warnings } = status(
       withReport(healthy(), 'pg2', { findings: found.filter((each) => each !== null) }),
     );
     expect(warnings.map(({ message }) => message).join()).to.match(
       /^On pg2, the startup process .PID 7. is stopped[^O]*$/,
     );
-  });
-
-  it('do not degrade a cluster whose servers run version 0.3.0', () => {
-    const earlier = { protocol: 17, findings: undefined as never };
-    expect(status(withReports(healthy(), earlier)).phase).to.equal('Ready');
-    const silent = status(withReports(healthy(), { findings: undefined as never }));
-    expect(listFailures(silent)).to.include('DataIntact EvidenceMissing');
   });
 });
 

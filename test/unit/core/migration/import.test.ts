@@ -437,10 +437,7 @@ describe("an import's rules", () => {
     situation = afterRecord(situation);
     expect(assignmentOf(situation).task).to.deep.include(bootstrap);
     const older = withReport(situation, 'pg1', { protocol: 13 });
-    expect([assignmentOf(older).task.kind, readiness(older)]).to.deep.equal([
-      'wait',
-      'ImportFailed',
-    ]);
+    expect(assignmentOf(older).task.kind).to.equal('wait');
   });
 
   it('do not repeat an import when the cluster is recovered', () => {

@@ -24,7 +24,6 @@ import {
 } from '../../../../src/core/model/types/backup';
 import { type ObservedTask } from '../../../../src/core/model/observation';
 import {
-  PROTOCOL_0_2_0,
   type ArchiveReport,
   type PrimaryReport,
   type Report,
@@ -99,10 +98,10 @@ const behindBy2MB = withReport(checkpointing, 'pg1', {
   } as never,
 });
 
-function promised(protocol: number): ClusterSnapshot {
+function promised(): ClusterSnapshot {
   const leased = running({ failover: { ...spec().failover, mode: 'automatic' } });
   const wanted = withSpec(leased, { primary: 'pg2' });
-  return withReport(wanted, 'pg2', { protocol, promiseLeftMs: 20_000 });
+  return withReport(wanted, 'pg2', { promiseLeftMs: 20_000 });
 }
 
 function withPausedReplay(situation: ClusterSnapshot): ClusterSnapshot {
@@ -297,6 +296,7 @@ const ARCHIVE: ArchiveReport = {
   failure: null,
   waiting: 0,
   pausedLeftMs: null,
+  hasWalOf: [],
   room: null,
   window: null,
 };
@@ -759,15 +759,10 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'retained volumes with an unaccepted restore',
-    situation: withReport(fresh('both'), 'pg1', { restored: COPY, protocol: PROTOCOL_0_2_0 }),
+    situation: withReport(fresh('both'), 'pg1', { restored: COPY }),
     rule: 'await-servers',
     because:
       /^pg1 is reverting to its original data because an earlier in-place restore was not accepted$/,
-  },
-  {
-    name: 'retained volumes with an unaccepted restore under an earlier version',
-    situation: withReport(fresh('both'), 'pg1', { restored: COPY, protocol: 1 }),
-    rule: 'adopt-kept-volumes',
   },
   {
     name: 'a retained volume on the standby only',
@@ -1228,6 +1223,11 @@ const CASES: readonly Case[] = [
     because: /pg2 is available to run an off-site restore drill/,
   },
   {
+    name: 'a server is older than 0.5.0',
+    situation: withReport(pair, 'pg2', { protocol: 18 }),
+    rule: 'servers-too-old',
+  },
+  {
     name: 'a drill is running',
     situation: withReport(withState(pair, { scratchRestore: withScratchRestore('drill') }), 'pg2', {
       scratchRestore: { id: 'r1', state: 'running', words: 'unpacking b1', outcome: null },
@@ -1426,14 +1426,8 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'the target has an active promise to the primary',
-    situation: promised(PROTOCOL_0_2_0),
+    situation: promised(),
     rule: 'switchover-begin',
-  },
-  {
-    name: "the target's version cannot release its promise early",
-    situation: promised(1),
-    rule: 'switchover-refused',
-    because: /cannot be promoted for another 20.0 s/,
   },
   {
     name: 'the certificate of the spec cannot be used',
@@ -1715,12 +1709,6 @@ const CASES: readonly Case[] = [
     because: /^pg1 is reconciling roles and databases$/,
   },
   {
-    name: "the primary's version does not support declared databases",
-    situation: withReport(withMaps, 'pg1', { protocol: 1 }),
-    rule: 'databases-differ',
-    because: /earlier version.*pgswarm upgrade orders$/,
-  },
-  {
     name: 'the primary reports that a declared database was dropped',
     situation: withReport(withMaps, 'pg1', {
       declared: {
@@ -1765,12 +1753,6 @@ const CASES: readonly Case[] = [
     }),
     rule: 'replication-of-tables',
     because: /dropping the subscription sales$/,
-  },
-  {
-    name: "the primary's version does not support declared subscriptions",
-    situation: withReport(withSales, 'pg1', { protocol: 1 }),
-    rule: 'replication-of-tables',
-    because: /earlier version.*pgswarm upgrade orders$/,
   },
   {
     name: 'a failover lost changes that the publisher will not resend',

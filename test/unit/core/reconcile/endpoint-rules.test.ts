@@ -68,12 +68,6 @@ const CASES: readonly {
     because: /needs an update: env PGSWARM_PROXY_CLIENTS missing/,
   },
   {
-    name: 'a server runs an earlier version',
-    situation: withReport(with_, 'pg2', { protocol: 1 }),
-    rule: 'endpoint-too-old',
-    because: /^pg2 runs an earlier version.*pgswarm upgrade orders$/,
-  },
-  {
     name: 'the application network is missing',
     situation: withSwarm(with_, {
       networks: networks.filter(({ name }) => name !== 'pgswarm-orders_apps'),

@@ -42,8 +42,8 @@ const before = walk(withKeys(pair, OLD)).end;
 const both = walk(withKeys(before, { ...OLD, next: 'c2' }));
 const over = walk(withKeys(both.end, NEW));
 
-const usesNextKey = (situation: ClusterSnapshot): boolean | undefined =>
-  findAssignment(buildClusterView(situation, situation.state!), 'pg1')?.settings.usesNextKey;
+const activeKey = (situation: ClusterSnapshot): string | undefined =>
+  findAssignment(buildClusterView(situation, situation.state!), 'pg1')?.settings.activeKey;
 
 const secretsOf = (situation: ClusterSnapshot, service: string): readonly string[] => {
   const seen = situation.observation.swarm?.services.find(({ name }) => name === service);
@@ -70,8 +70,8 @@ describe('a root key rotation', () => {
       expect(secretsOf(end, service)).to.deep.equal(expected);
     }
     expect(secretsOf(end, 'pgswarm-orders-pg1_rw')).to.deep.equal(['endpoint.e1']);
-    expect(usesNextKey(before)).to.equal(undefined);
-    expect(usesNextKey(end)).to.equal(true);
+    expect(activeKey(before)).to.equal(undefined);
+    expect(activeKey(end)).to.equal('c2');
     expect(end.state?.key).to.equal('c2');
   });
 
@@ -116,7 +116,7 @@ describe('a root key rotation', () => {
     const decision = decide(withKeys(both.end, OLD));
     expect(decision.rule).to.equal('keys-unknown');
     expect(decision.steps).to.deep.equal([]);
-    expect(usesNextKey(withKeys(both.end, OLD))).to.equal(true);
+    expect(activeKey(withKeys(both.end, OLD))).to.equal('c2');
   });
 
   for (const { name, situation, because } of [
@@ -125,11 +125,6 @@ describe('a root key rotation', () => {
       situation: waiting,
       because:
         /password rotation for web is in progress; run: pgswarm password orders web --finish$/,
-    },
-    {
-      name: 'a server of version 0.1.0, whose reports name no protocol',
-      situation: withReport(waiting, 'pg2', { protocol: undefined as never }),
-      because: /pg2 runs an earlier version of pgswarm; run: pgswarm upgrade orders$/,
     },
   ]) {
     it(`waits for ${name}`, () => {

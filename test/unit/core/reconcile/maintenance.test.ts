@@ -195,12 +195,6 @@ const ends: readonly {
     situation: withReport(copied, 'pg2', { volume: { kind: 'empty' } }),
     because: /^pg2 has an empty data volume and will be cloned from the primary$/,
   },
-  {
-    name: 'the instance manager does not support recloning',
-    situation: withReport(copied, 'pg2', { protocol: 1 }),
-    because:
-      /earlier version .*\. To upgrade, run: pgswarm upgrade orders; the server's data was not changed$/,
-  },
 ];
 
 /** Returns the reclone request ID in each server's assignment. */

@@ -85,8 +85,11 @@ const rehearsed = (changes: Partial<Spec> = {}): ClusterSnapshot =>
     rehearsal: { problem: null, downtimeMs: 4200, dataBytes: 1e9, warnings: [] },
   });
 
+/** An attempt without undo copies, after which the standby is cloned. */
 function converting(changes: Partial<Spec> = {}): ClusterSnapshot {
-  const preparing = afterRecord(change(rehearsed(changes), { confirmedBy: 'ann' }));
+  const begun = afterRecord(change(rehearsed(changes), { confirmedBy: 'ann' }));
+  const { linked: _, ...unlinked } = begun.state!.majorUpgrade!.attempt!;
+  const preparing = change(begun, { attempt: unlinked });
   const attempt = { id: preparing.state!.majorUpgrade!.attempt!.id, problem: null };
   return afterRecord(withReport(preparing, 'pg1', { majorUpgrade: { ...BOTH, attempt } }));
 }
@@ -230,12 +233,6 @@ describe('a declared major upgrade', () => {
     expect(recordBackupResult(states[0]!, { ...failure, isCancelled: true }).backup).to.equal(null);
     expect(recordBackupResult(states[0]!, { ...failure, problem: null }).backup).to.equal(null);
   });
-
-  it('states in the plan that commits wait under required durability', () => {
-    const { writeGap, leftBehind } = planReconciliation(rehearsed(REQUIRED));
-    expect(writeGap).to.include('about 5s');
-    expect(leftBehind.join(' ')).to.match(/no standby and no failover.*every commit waits/);
-  });
 });
 
 describe('the conversion of the primary', () => {
@@ -291,14 +288,13 @@ describe('the conversion of the primary', () => {
 
 describe('an upgrade that links the standbys', () => {
   const contents = { collations: [], slots: [], unlogged: { count: 0, names: [] } };
-  const LINKING = { ...BOTH, canLink: true } as const;
   const HOURS = 5 * 36e5;
   const begin = (situation: ClusterSnapshot): ClusterSnapshot =>
-    afterRecord(withReports(situation, { majorUpgrade: LINKING, contents }));
+    afterRecord(withReports(situation, { majorUpgrade: BOTH, contents }));
   const copying = begin(change(rehearsed(), { confirmedBy: 'ann' }));
   const { id } = copying.state!.majorUpgrade!.attempt!;
   const copied = (problem: string | null = null): Partial<Report> => ({
-    majorUpgrade: { ...LINKING, hasUndoCopy: true, undoCopy: { id, problem, progress: null } },
+    majorUpgrade: { ...BOTH, hasUndoCopy: true, undoCopy: { id, problem, progress: null } },
     dataVolume: { ...SPACE, freeBytes: 1e9 },
   });
 

@@ -11,7 +11,7 @@ const primary = (endLsn: string | null): Report => {
   const last = endLsn === null ? null : { file: '', at: '', endLsn };
   const archive = {
     ...{ last, failure: null, waiting: 0 },
-    ...{ pausedLeftMs: null, room: null, window: null },
+    ...{ pausedLeftMs: null, hasWalOf: [], room: null, window: null },
   };
   return withReport(pair, 'pg1', { archive }).observation.reports['pg1']!.report;
 };

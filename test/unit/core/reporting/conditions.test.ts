@@ -32,7 +32,6 @@ import {
   spec,
   stoppedReport,
   switchover,
-  withoutContents,
   withReport,
   withSpec,
   withState,
@@ -282,20 +281,6 @@ describe('conditions', () => {
     expect(conditions.find(({ type }) => type === 'Ready')?.message).to.include(
       'On pg2, process 7',
     );
-  });
-
-  it('report NotReported for servers of earlier releases without degrading the cluster', () => {
-    const modelled = running({ tls: HEALTHY.record.spec.tls! });
-    const now = status(withoutContents(withoutContents(modelled, 'pg1'), 'pg2'));
-    expect(now.phase).to.equal('Ready');
-    for (const type of [
-      'WorkersHealthy',
-      'CertificateValid',
-      'Collations',
-      'WalArchived',
-    ] as const) {
-      expect(summary(now, type)).to.equal('True NotReported');
-    }
   });
 
   it('survive a malformed report', () => {

@@ -67,6 +67,7 @@ const archive: NonNullable<Report['archive']> = {
   },
   waiting: 3,
   pausedLeftMs: null,
+  hasWalOf: [],
   room: { sizeBytes: 100 * MEGABYTE, freeBytes: 5 * MEGABYTE, fullInMs: 30_000, stage: 'short' },
   window: {
     timeline: 1,

@@ -167,11 +167,6 @@ describe('deploying a transparent endpoint', () => {
     };
     expect([hasRules({}), hasRules({ waitedMs: 0 })]).to.deep.equal([true, false]);
   });
-
-  it('asks for an upgrade of older servers', () => {
-    const { because } = decide(withReport(transparent, 'pg2', { protocol: 13 }));
-    expect(because).to.include('does not support pooling: none; run: pgswarm upgrade orders');
-  });
 });
 
 describe("HAProxy's output", () => {

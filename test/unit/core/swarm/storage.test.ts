@@ -2,7 +2,6 @@
 import { expect } from 'chai';
 import { validateDocument } from '../../../../src/adapters/files/documents';
 import { runCli } from '../../../../src/cli/main';
-import { assertOperatorSupports } from '../../../../src/cli/operator-support';
 import { decide, type Decision } from '../../../../src/core/reconcile/decide';
 import { evaluateFailoverCandidates } from '../../../../src/core/availability/failover/candidates';
 import { simulateStep } from '../../../../src/core/reconcile/plan/model';
@@ -147,21 +146,6 @@ describe('storage locations', () => {
         Source: ON_DISK[1],
         ReadOnly: true,
       });
-    });
-
-    it('rejects an operator that would ignore the field', async () => {
-      const ports = portsOf(await world(running()), recordingOutput());
-      ports.connect().operator.version = () => Promise.resolve('0.2.0');
-      await assertOperatorSupports(ports, spec());
-      expect(await assertOperatorSupports(ports, spec(placed(BOTH))).catch(String)).to.include(
-        'older than 0.3.0',
-      );
-    });
-
-    it('accepts an operator of 0.3.0, although the CLI is newer', async () => {
-      const ports = portsOf(await world(running()), recordingOutput());
-      ports.connect().operator.version = () => Promise.resolve('0.3.0');
-      await assertOperatorSupports(ports, spec(placed(BOTH)));
     });
   });
 
