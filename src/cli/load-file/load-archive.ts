@@ -48,8 +48,9 @@ export async function loadArchive(
 ): Promise<string> {
   const { runner, database, note } = options;
   const contents = await readArchiveContents(input, runner, note);
-  if (hasEntry(contents, DATA_ENTRY) && !hasEntry(contents, SCHEMA_ENTRY))
-    {throw createDataOnlyError();}
+  if (hasEntry(contents, DATA_ENTRY) && !hasEntry(contents, SCHEMA_ENTRY)) {
+    throw createDataOnlyError();
+  }
   const staged = await createDatabase(contents, staging, options);
   if (hasEntry(contents, /^EXTENSION - pg_cron\b/)) await staging.createCronExtension(staged);
   if (!options.keepsOwners) await staging.createMissingRoles(contents.policyRoles, 'a policy');

@@ -85,8 +85,9 @@ export async function* restoreLineFeeds(bytes: Bytes): Bytes {
   let held = '';
   for await (const chunk of bytes) {
     const [garbled] = GARBLED_LETTER.exec(chunk.toString()) ?? [];
-    if (garbled !== undefined)
-      {throw createReencodedError(`Windows line ends and the text ${garbled}`);}
+    if (garbled !== undefined) {
+      throw createReencodedError(`Windows line ends and the text ${garbled}`);
+    }
     const all = held + chunk.toString('latin1');
     held = all.endsWith('\r') ? '\r' : '';
     yield Buffer.from(all.slice(0, all.length - held.length).replaceAll('\r\n', '\n'), 'latin1');
