@@ -31,25 +31,10 @@ export function findBackupProblem(
 }
 
 /**
- * Whether the last backup was a failed manual backup, or any schedule has an unresolved failure.
- * Returns null if no backup has finished yet.
- */
-export const hasBackupFailure = ({
-  lastBackup,
-  schedules,
-}: {
-  readonly lastBackup: BackupResult | null;
-  readonly schedules: readonly { readonly failure?: ScheduleFailure }[];
-}): boolean | null =>
-  lastBackup === null
-    ? null
-    : isManualBackupFailure(lastBackup) || schedules.some(({ failure }) => failure !== undefined);
-
-/**
  * Whether the result is a failed manual backup. Scheduled backup failures are tracked separately by
  * `updateScheduleFailures`.
  */
-const isManualBackupFailure = ({ problem, isCancelled, schedule }: BackupResult): boolean =>
+export const isManualBackupFailure = ({ problem, isCancelled, schedule }: BackupResult): boolean =>
   problem !== null && isCancelled !== true && schedule === undefined;
 
 /**

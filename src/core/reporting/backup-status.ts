@@ -4,6 +4,7 @@ import { type ClusterView } from '../model/situation';
 import { type BackupSummary, type ScheduleFailure } from '../model/types/backup';
 import { keepsMoreOffSite } from '../backups/off-site/uploader';
 import { findOffSiteCatalogue, findOffSiteStore } from '../backups/off-site/status';
+import { type PublishedBackupResult } from './published';
 
 export interface BackupStatus extends Omit<BackupSummary, 'verification'> {
   /** The servers whose archive volumes hold the backup, sorted by name. */
@@ -43,7 +44,7 @@ export interface ScheduleStatus {
   readonly lastDueAt: string | null;
   readonly lastBegunAt: string | null;
   /** The schedule's unresolved failure, if any. */
-  readonly failure?: ScheduleFailure;
+  readonly failure?: Omit<ScheduleFailure, 'isCancelled'> & PublishedBackupResult;
 }
 
 const NEWEST_DUMP = 'kept: newest dump';

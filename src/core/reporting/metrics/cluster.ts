@@ -2,7 +2,7 @@
  * Exposes the information shown by `pgswarm status` as metrics. Label values are names from the
  * spec or fixed identifiers, so cardinality is bounded.
  */
-import { hasBackupFailure } from '../../backups/health';
+import { isManualBackupFailure } from '../../backups/health';
 import { type BackupStatus, type ServerStatus, type ClusterStatus } from '../status';
 import { serverMetricFamilies, collectServerSamples } from './server';
 import {
@@ -346,6 +346,16 @@ const subscriptionSamples = ({
       },
     ),
   );
+
+/**
+ * Whether the last backup was a failed manual backup, or any schedule has an unresolved failure.
+ * Returns null if no backup has finished yet.
+ */
+function hasBackupFailure({ lastBackup, schedules }: ClusterStatus): boolean | null {
+  if (lastBackup === null) return null;
+  const hasFailed = lastBackup.isCalledOff !== true && isManualBackupFailure(lastBackup);
+  return hasFailed || schedules.some(({ failure }) => failure !== undefined);
+}
 
 function drillSamples({ cluster, lastDrill }: ClusterStatus): readonly ClusterSample[] {
   if (lastDrill === null) return [];
