@@ -146,7 +146,7 @@ export class WalServer {
     }
     const answer = await archiver.archive(request.file, request.path);
     if (answer.kind === 'done')
-      await this.#context.histories.tryLoad(store, request.file, request.path);
+      {await this.#context.histories.tryLoad(store, request.file, request.path);}
     return answer;
   }
 }

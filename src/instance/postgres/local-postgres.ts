@@ -397,8 +397,9 @@ export class LocalPostgres {
         log.warn('Could not suspend the subscriptions', { error: errorMessage(error) });
       });
     }
-    if (!this.#repeated.has(entry, nowMs))
-      {log.log(severity, message, { postgres: level, ...fields });}
+    if (!this.#repeated.has(entry, nowMs)) {
+      log.log(severity, message, { postgres: level, ...fields });
+    }
   }
 }
 

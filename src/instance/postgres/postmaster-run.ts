@@ -100,8 +100,9 @@ export class PostmasterRun {
 
   get report(): PostgresReport {
     const { phase } = this;
-    if (phase === 'running')
-      {return this.#warm.report ?? this.observer.running ?? { state: 'unknown' };}
+    if (phase === 'running') {
+      return this.#warm.report ?? this.observer.running ?? { state: 'unknown' };
+    }
     const { recoveryBytes } = this.#options;
     return phase === 'starting' ? { state: 'starting', recoveryBytes } : { state: 'stopping' };
   }
