@@ -145,8 +145,9 @@ export class WalServer {
       return await restorer.restore(request, disconnectSignal);
     }
     const answer = await archiver.archive(request.file, request.path);
-    if (answer.kind === 'done')
-      {await this.#context.histories.tryLoad(store, request.file, request.path);}
+    if (answer.kind === 'done') {
+      await this.#context.histories.tryLoad(store, request.file, request.path);
+    }
     return answer;
   }
 }
