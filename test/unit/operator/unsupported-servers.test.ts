@@ -23,7 +23,7 @@ const FIRST_FIELDS = [
   ...['checkpointedFor', 'dataVolume', 'backup', 'backups', 'rehearsal', 'prospect', 'restored'],
 ];
 
-const { hasWalOf: _, behindMs: __, ...FIRST_ARCHIVE } = ARCHIVE;
+const FIRST_ARCHIVE = { ...ARCHIVE, hasWalOf: undefined, behindMs: undefined };
 
 const RELEASES: Readonly<Record<string, (report: Report) => object>> = {
   '0.1.0': (report) => ({
