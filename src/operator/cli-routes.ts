@@ -250,7 +250,7 @@ async function caCertificates(
   cluster: string,
 ): Promise<{ readonly pem: string }> {
   const { uid, spec } = operator.controller(cluster);
-  const own = spec?.value.spec.tls?.secret;
+  const own = spec?.value.spec.tls.secret;
   if (own !== undefined) {
     const message = `${cluster} uses the certificate in the Docker secret ${own}; configure clients to trust the CA that issued that certificate`;
     throw new OperatingError('refused', 'OwnCertificate', message);

@@ -9,7 +9,7 @@ import { metricsOffered } from './metrics';
 import { namesOffered } from './names';
 import { recordFolder } from './recorded';
 import { shapesOffered } from './shapes';
-import { fieldsOffered, specsRead } from './spec';
+import { fieldsOffered, storedSpecsRead } from './spec';
 
 async function main(version: string): Promise<void> {
   const offered = {
@@ -21,7 +21,7 @@ async function main(version: string): Promise<void> {
     names: namesOffered(version),
     shapes: shapesOffered(),
     spec: fieldsOffered(),
-    'spec-read': specsRead(version),
+    'spec-read': storedSpecsRead(version),
   };
   const style = await resolveConfig(__filename);
   mkdirSync(recordFolder(version), { recursive: true });

@@ -44,8 +44,14 @@ const FILE = join(__dirname, '../../crds/postgrescluster.schema.json');
 export const fieldsOffered = (): Fields =>
   Object.fromEntries(below('', JSON.parse(readFileSync(FILE, 'utf8')) as Schema, true));
 
-const toStoredSpec = (spec: Spec): Spec =>
-  (encodeSpecRecord({ spec } as SpecRecord) as SpecRecord).spec;
+/** Returns the specs in the form in which they are stored. */
+export const storedSpecsRead = (version: string): Readonly<Record<string, Spec>> =>
+  Object.fromEntries(
+    Object.entries(specsRead(version)).map(([name, spec]) => [
+      name,
+      (encodeSpecRecord({ spec } as SpecRecord) as SpecRecord).spec,
+    ]),
+  );
 
 /** The spec that each recorded file gives to a cluster of that release. Throws if a file is rejected. */
 export function specsRead(version: string): Readonly<Record<string, Spec>> {
@@ -59,7 +65,7 @@ export function specsRead(version: string): Readonly<Record<string, Spec>> {
       const context = { ...EMPTY_VALIDATION_CONTEXT, formerDefaults };
       const { spec, findings } = validateClusterFile(path, [], context);
       if (spec === null) throw new Error(`could not load ${name}: ${formatFindings(findings)}`);
-      return [name, toStoredSpec(spec)];
+      return [name, spec];
     }),
   );
 }

@@ -15,7 +15,13 @@ import { findBinDirectory, runAs } from './support/instance-process';
 
 const PGBOUNCER = '/usr/sbin/pgbouncer';
 const ROLES = ['web', 'replication', 'sameuser', 'all', 'a #  "b'];
-const ENDPOINT = { port: 6432, readOnlyPort: null, pooling: 'session', clientsMax: 100 } as const;
+const ENDPOINT = {
+  port: 6432,
+  readOnlyPort: null,
+  pooling: 'session',
+  clientsMax: 100,
+  networks: [],
+} as const;
 const ALLOW = 'host all all all scram-sha-256';
 const HAS_IPV6 = networkInterfaces()['lo']?.some(({ address }) => address === '::1') === true;
 

@@ -315,6 +315,7 @@ export function specFor(random: Random, options: RunOptions): Spec {
       ttlMs,
       lagBytesMax: hasSmallMaxLag ? SMALL_MAX_LAG_BYTES : 16 * 1024 ** 2,
       delayMs: 0,
+      diskTimeoutMs: 15_000,
       priorities: {},
       failback: 'hold',
       failbackAfterMs: 300_000,
@@ -322,6 +323,8 @@ export function specFor(random: Random, options: RunOptions): Spec {
     archive: { compression: 'zstd', timeoutMs: 300_000 },
     update: { primary: 'automatic' },
     backup: { retention: { keep: null, maxAgeMs: null }, schedules: [] },
+    tls: { mode: 'offered' },
+    deletionPolicy: 'retain',
   };
   return isShared ? onSharedStorage({ ...spec, sharedStorage: { path: '/mnt' } }) : spec;
 }

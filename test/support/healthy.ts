@@ -63,7 +63,7 @@ export function healthy(): ClusterSnapshot {
     tls: { mode: 'offered', secret: 'orders-tls' },
     roles: [],
     replication: { synchronous: { mode: 'any', number: 1, durability: 'required' } },
-    endpoint: { port: 6432, readOnlyPort: null, pooling: 'session', clientsMax: 100 },
+    endpoint: { port: 6432, readOnlyPort: null, pooling: 'session', clientsMax: 100, networks: [] },
     backup: {
       retention: { keep: null, maxAgeMs: null },
       schedules: [

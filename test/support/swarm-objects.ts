@@ -25,6 +25,7 @@ export function spec(changes: Partial<Spec> = {}): Spec {
       ttlMs: 5000,
       lagBytesMax: 16 * 1024 ** 2,
       delayMs: 0,
+      diskTimeoutMs: 15_000,
       priorities: {},
       failback: 'hold',
       failbackAfterMs: 300_000,
@@ -32,6 +33,8 @@ export function spec(changes: Partial<Spec> = {}): Spec {
     archive: { compression: 'zstd', timeoutMs: 300_000 },
     update: { primary: 'automatic' },
     backup: { retention: { keep: null, maxAgeMs: null }, schedules: [] },
+    tls: { mode: 'offered' },
+    deletionPolicy: 'retain',
     ...changes,
   };
 }

@@ -28,6 +28,7 @@ export function spec(changes: Partial<Spec> = {}): Spec {
       ttlMs: 5_000,
       lagBytesMax: 16 * 1024 ** 2,
       delayMs: 0,
+      diskTimeoutMs: 15_000,
       priorities: {},
       failback: 'hold',
       failbackAfterMs: 300_000,
@@ -35,6 +36,8 @@ export function spec(changes: Partial<Spec> = {}): Spec {
     update: { primary: 'automatic' },
     archive: { compression: 'zstd', timeoutMs: 300_000 },
     backup: { retention: { keep: null, maxAgeMs: null }, schedules: [] },
+    tls: { mode: 'offered' },
+    deletionPolicy: 'retain',
     ...changes,
   };
 }

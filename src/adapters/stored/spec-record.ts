@@ -1,8 +1,16 @@
 /** The stored form of a cluster's spec record. */
 import { type Spec, type SpecRecord } from '../../core/model/spec/spec';
-import { fromStoredNames, toStoredNames, type NameTable } from './renaming';
+import { fromStoredNames, OMITTED, toStoredNames, type NameTable } from './renaming';
 
-export const SPEC_RECORD_FIELDS: NameTable = { spec: { servers: { delayed: 'late' } } };
+/** An absent field keeps its meaning, even if a later release changes the default of the cluster file. */
+export const SPEC_RECORD_FIELDS: NameTable = {
+  spec: {
+    [OMITTED]: { tls: { mode: 'offered' }, deletionPolicy: 'retain' } satisfies Partial<Spec>,
+    servers: { delayed: 'late' },
+    failover: { [OMITTED]: { diskTimeoutMs: 15_000 } },
+    endpoint: { [OMITTED]: { networks: [] } },
+  },
+};
 
 /** The sections that the earliest records lack. */
 const ADDED_SECTIONS: Pick<Spec, 'backup' | 'update'> = {

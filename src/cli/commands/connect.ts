@@ -128,7 +128,7 @@ function chooseTls(
   { caFile }: ConnectOptions,
 ): Pick<ConnectionUriParts, 'tls'> {
   if (caFile !== undefined) return { tls: { sslmode: 'verify-full', sslrootcert: caFile } };
-  if (tls?.mode !== 'required') return {};
+  if (tls.mode !== 'required') return {};
   if (tls.secret === undefined) {
     output.note(
       `Some drivers, such as node-postgres, always verify the certificate. For these, run \`pgswarm connect ${cluster} --ca > FILE\`, and add --ca-file FILE.`,

@@ -11,7 +11,6 @@ import { formatDuration, formatSize } from '../../core/base/quantities';
 import { describeBootstrapRestore } from '../../core/backups/restore/bootstrap';
 import { type BootstrapRestoreConfig } from '../../core/model/types/restore';
 import { type NodeSelector, type RoleSpec, type Spec } from '../../core/model/spec/spec';
-import { DEFAULT_DISK_TIMEOUT_MS } from '../../core/swarm/servers/disk-health';
 
 export interface SpecChange extends SpecDifference {
   /** How the change takes effect. Set only for PostgreSQL parameters. */
@@ -112,19 +111,16 @@ const FORMATTERS: Readonly<Record<string, Formatter>> = {
   'spec.image': (image: string | null) => image ?? "the operator's image",
   'spec.network.publishPorts': (ports?: false | string) =>
     typeof ports === 'string' ? `only for the ${ports}` : String(ports ?? true),
-  'spec.tls.mode': (mode?: string) => mode ?? 'offered',
   'spec.postgres.hba': (lines: readonly string[]) => lines.join(' | '),
   'spec.servers.*.node': (node?: NodeSelector) => (node === undefined ? null : selectorText(node)),
   'spec.endpoint.nodes': (nodes?: readonly NodeSelector[]) =>
     nodes?.map(selectorText).join(', ') ?? null,
   'spec.endpoint.networks.*.aliases': (aliases?: readonly string[]) =>
     aliases === undefined ? null : aliases.join(', ') || 'none',
-  'spec.failover.diskTimeout': (ms?: number) => formatDuration(ms ?? DEFAULT_DISK_TIMEOUT_MS),
   'spec.resources.limits.cpus': formatCpus,
   'spec.resources.limits.memory': formatMemory,
   'spec.resources.reservations.cpus': formatCpus,
   'spec.resources.reservations.memory': formatMemory,
-  'spec.deletionPolicy': (policy?: string) => policy ?? 'retain',
 };
 
 /** The lists of strings that are shown with one line per index. */

@@ -239,11 +239,7 @@ function nodeNamesField(view: ClusterView, { nodeId }: ServerView): Pick<Assignm
   if (node === undefined) return {};
   return {
     names: [
-      ...new Set([
-        ...nodeAddresses(node),
-        ...(view.spec.tls?.names ?? []),
-        ...listProxyNames(view),
-      ]),
+      ...new Set([...nodeAddresses(node), ...(view.spec.tls.names ?? []), ...listProxyNames(view)]),
     ],
   };
 }
@@ -297,7 +293,7 @@ function listProxyNames(view: ClusterView): readonly string[] {
   return [
     endpointAlias(cluster, 'rw'),
     endpointAlias(cluster, 'ro'),
-    ...(endpoint.networks ?? []).flatMap((each) => [...each.aliases, ...each.readOnlyAliases]),
+    ...endpoint.networks.flatMap((each) => [...each.aliases, ...each.readOnlyAliases]),
     ...nodes.flatMap(nodeAddresses),
   ];
 }
@@ -354,7 +350,7 @@ function buildInstanceSettings(
     retention,
     ...(roles === undefined ? {} : { roles }),
     ...(databases === undefined ? {} : { databases }),
-    ...(spec.tls?.mode === 'required' ? { isTlsRequired: true as const } : {}),
+    ...(spec.tls.mode === 'required' ? { isTlsRequired: true as const } : {}),
     ...(spec.postgres.allowMd5Passwords === true ? { allowsMd5Passwords: true as const } : {}),
   };
   return delayed === undefined ? settings : { ...settings, delayed };

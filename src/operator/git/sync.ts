@@ -125,8 +125,8 @@ async function loadKnownCluster(
   const before = followed?.head.id ?? commit.id;
   const isDescendant =
     before === commit.id || (await repository.isDescendant(commit.id, before, signal));
-  const deletionPolicy = spec.deletionPolicy ?? 'retain';
-  return { cluster: spec.cluster, followed: followed ?? null, isDescendant, deletionPolicy };
+  const { cluster, deletionPolicy } = spec;
+  return { cluster, followed: followed ?? null, isDescendant, deletionPolicy };
 }
 
 interface SyncContext {

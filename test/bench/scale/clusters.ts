@@ -46,7 +46,13 @@ const TEMPLATE = {
 
 const FAILOVER = {
   mode: 'automatic' as const,
-  ...{ ttlMs: 5_000, lagBytesMax: 16 * 1024 ** 2, delayMs: 0, priorities: {} },
+  ...{
+    ttlMs: 5_000,
+    lagBytesMax: 16 * 1024 ** 2,
+    delayMs: 0,
+    diskTimeoutMs: 15_000,
+    priorities: {},
+  },
   ...{ failback: 'hold' as const, failbackAfterMs: 300_000 },
 };
 

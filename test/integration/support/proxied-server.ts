@@ -69,6 +69,7 @@ export class ProxiedServer {
       readOnlyPort: null,
       pooling,
       clientsMax: 100,
+      networks: [],
     });
     // Move the first rule for this address, which is meant for the server's own container.
     const text = renderHba(settingsWith({ hba, endpoint }), [], `${address}/32`).replace(

@@ -35,6 +35,7 @@ describe('pgswarm connect --secret', () => {
     readOnlyPort: null,
     pooling: 'transaction',
     clientsMax: 1,
+    networks: [],
   } as const;
   const keep = async (role: 'rw' | 'ro'): Promise<[Map<string, string>, string]> => {
     const credentials = () => Promise.resolve({ owner: 'web', database: 'shop', password: 'p/w' });

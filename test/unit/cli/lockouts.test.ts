@@ -119,7 +119,13 @@ describe('the forecast of lockouts', () => {
 
   it('names the applications on the private network until every server is upgraded', async () => {
     const ports = await portsWith(answer);
-    const endpoint = { pooling: 'none', port: 6432, readOnlyPort: null, clientsMax: 9 } as const;
+    const endpoint = {
+      pooling: 'none',
+      port: 6432,
+      readOnlyPort: null,
+      clientsMax: 9,
+      networks: [],
+    } as const;
     const find = async (protocol: number, ...hba: string[]): Promise<string | null> => {
       const current = withReport(running(), 'pg1', { protocol: PROTOCOL_0_6_0 });
       const situation = withReport(current, 'pg2', { protocol });

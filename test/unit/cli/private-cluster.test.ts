@@ -7,7 +7,13 @@ import { portsOf, recordingOutput, world } from '../../support/cli-ports';
 import { workloadsWith } from '../../support/workloads';
 import { running, settle, spec, withSpec } from '../../support/world';
 
-const endpoint = { port: 6432, readOnlyPort: null, pooling: 'session', clientsMax: 10 } as const;
+const endpoint = {
+  port: 6432,
+  readOnlyPort: null,
+  pooling: 'session',
+  clientsMax: 10,
+  networks: [],
+} as const;
 const network = { ...spec().network, publishPorts: false } as const;
 const portsIn = ({ observation }: ClusterSnapshot) =>
   observation.swarm!.services.flatMap((service) => readPlacement(service).port ?? []).toSorted();

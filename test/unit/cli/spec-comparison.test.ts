@@ -11,7 +11,7 @@ import { listSpecDifferences } from '../../../src/core/model/spec/compare';
 import { listSpecChangeImpacts } from '../../../src/core/reconcile/cluster-file/change-impacts';
 import { type SpecRecord } from '../../../src/core/model/spec/spec';
 import { recorded, recordFolder } from '../../contract/recorded';
-import { specsRead } from '../../contract/spec';
+import { storedSpecsRead } from '../../contract/spec';
 import { portsOf, recordingOutput, world } from '../../support/cli-ports';
 import { PREVIOUS_RELEASE } from '../../support/releases';
 import { planPathOf } from '../../support/plan-paths';
@@ -128,7 +128,7 @@ describe('spec comparison', () => {
   });
 
   it('finds no change in a file that was applied by the previous release', () => {
-    const current = specsRead(PREVIOUS_RELEASE.version);
+    const current = storedSpecsRead(PREVIOUS_RELEASE.version);
     for (const [file, stored] of Object.entries(recorded('spec-read'))) {
       expect(listSpecDifferences(stored, current[file]!), file).to.deep.equal([]);
     }

@@ -6,7 +6,7 @@ import { portsOf, recordingOutput, world } from '../../support/cli-ports';
 import { running, withReport, withSwarm } from '../../support/world';
 
 const pair = running({
-  endpoint: { port: 6432, readOnlyPort: null, pooling: 'session', clientsMax: 100 },
+  endpoint: { port: 6432, readOnlyPort: null, pooling: 'session', clientsMax: 100, networks: [] },
 });
 const silent = withReport(pair, 'pg2', null);
 

@@ -3,7 +3,7 @@ import { variablesIgnored } from '../../contract/environment';
 import { namesOffered } from '../../contract/names';
 import { recorded } from '../../contract/recorded';
 import { withoutRetired } from '../../contract/retired';
-import { fieldsOffered, fieldsRefused, specsRead } from '../../contract/spec';
+import { fieldsOffered, fieldsRefused, storedSpecsRead } from '../../contract/spec';
 import { sentences, takenAway } from '../../contract/taken-away';
 import { PREVIOUS_RELEASE } from '../../support/releases';
 
@@ -15,7 +15,7 @@ describe(`the configuration of ${version}`, () => {
   });
 
   it('keeps the meaning of each field', () => {
-    const lost = takenAway(recorded('spec-read'), specsRead(version), ['spec']);
+    const lost = takenAway(recorded('spec-read'), storedSpecsRead(version), ['spec']);
     expect(sentences(lost, 'existing files must keep their meaning')).to.deep.equal([]);
   });
 

@@ -143,7 +143,13 @@ describe('endpoint status', () => {
 
   describe('in the operator', () => {
     const cluster = running({
-      endpoint: { port: 6432, readOnlyPort: null, pooling: 'session', clientsMax: 100 },
+      endpoint: {
+        port: 6432,
+        readOnlyPort: null,
+        pooling: 'session',
+        clientsMax: 100,
+        networks: [],
+      },
     });
     function statusWith(...endpoints: EndpointStatus[]): ClusterStatus {
       const situation = withReport(cluster, 'pg1', { endpoints });
@@ -217,6 +223,7 @@ describe('a pooler that does not verify the servers', () => {
       port: 5432,
       readOnlyPort: 5433,
       clientsMax: 100,
+      networks: [],
     } as const;
     const tls = { mode: 'required' } as const;
     const network = { ...spec().network, encrypted: true } as const;
@@ -245,7 +252,7 @@ describe('transaction pooling', () => {
         ? ({ hasUnsafeTransactionPooling: true } as const)
         : {};
       const endpoints = [{ kind: 'rw' as const, node: 'n1', servers: ['pg1'], ...flag }];
-      const endpoint = { pooling, port: 6432, readOnlyPort: null, clientsMax: 100 };
+      const endpoint = { pooling, port: 6432, readOnlyPort: null, clientsMax: 100, networks: [] };
       const situation = withReport(withSpec(running(), { endpoint }), 'pg1', { endpoints });
       const warnings = collectWarnings(buildClusterView(situation, situation.state!));
       expect(warnings.some(({ reason }) => reason === 'PoolerVulnerable')).to.equal(expected);

@@ -67,7 +67,7 @@ describe('failover for a disk fault', () => {
     });
   }
 
-  it('validates the timeout and stores it unless it is the default', () => {
+  it('validates the timeout and converts it', () => {
     const files = ['0s', '9s', '15s', '1m'].map((diskTimeout) =>
       document({ failover: { diskTimeout } }),
     );
@@ -75,10 +75,7 @@ describe('failover for a disk fault', () => {
       files.map((file) => checkSpecValueRanges(readSpecDraft(file.spec)).length),
     ).to.deep.equal([0, 1, 0, 0]);
     expect(files.map((file) => applySpecDefaults(file).failover.diskTimeoutMs)).to.deep.equal([
-      0,
-      9000,
-      undefined,
-      60_000,
+      0, 9000, 15_000, 60_000,
     ]);
   });
 });

@@ -9,7 +9,7 @@ import { running } from '../../support/world';
 
 describe('the read-only endpoint after an in-place restore', () => {
   const situation = running({
-    endpoint: { port: 6432, readOnlyPort: 6433, pooling: 'session', clientsMax: 100 },
+    endpoint: { port: 6432, readOnlyPort: 6433, pooling: 'session', clientsMax: 100, networks: [] },
   });
   const ended = (outcome: 'accepted' | 'undone'): ClusterState =>
     endRestore({ ...situation.state!, timeline: 3 }, outcome, '', situation.now);

@@ -13,7 +13,13 @@ import { spec } from '../../support/world';
 
 describe('the admission of pooling endpoints', () => {
   const hba = ['host all all 192.0.2.0/24 scram-sha-256'];
-  const declared = { pooling: 'session', port: 6432, readOnlyPort: null, clientsMax: 9 } as const;
+  const declared = {
+    pooling: 'session',
+    port: 6432,
+    readOnlyPort: null,
+    clientsMax: 9,
+    networks: [],
+  } as const;
   const endpoint = buildEndpointSettings(spec({ postgres: { ...spec().postgres, hba } }), declared);
   const status = { kind: 'rw', node: 'n1', servers: [] } as const;
   const log = createLogger({ silent: true });

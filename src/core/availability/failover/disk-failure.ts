@@ -1,5 +1,4 @@
 /** Decides whether to fail over when the primary's data disk is hung or returning errors. */
-import { DEFAULT_DISK_TIMEOUT_MS } from '../../swarm/servers/disk-health';
 import { usesSharedStorage } from '../../swarm/storage/shared-storage';
 import { type ClusterView, type ServerView } from '../../model/situation';
 import { formatDuration } from '../../base/quantities';
@@ -50,7 +49,7 @@ function faultTimeoutMs(view: ClusterView, fault: DiskHealth): number | null {
     const isLossless = view.state.sync.guaranteed !== null || usesSharedStorage(view);
     return isLossless ? 0 : ASYNC_ERROR_TIMEOUT_MS;
   }
-  const { diskTimeoutMs = DEFAULT_DISK_TIMEOUT_MS } = view.spec.failover;
+  const { diskTimeoutMs } = view.spec.failover;
   return diskTimeoutMs === 0 ? null : diskTimeoutMs;
 }
 

@@ -11,7 +11,7 @@ import { type FormerDefault, type Spec, type SpecRecord } from './spec';
 /** Whether a spec from before version 0.6.0 has each former default. */
 const IS_IN_USE: Readonly<Record<FormerDefault, (spec: Spec) => boolean>> = {
   ports: ({ network }) => network.publishPorts === undefined,
-  tls: ({ tls }) => tls?.mode !== 'required',
+  tls: ({ tls }) => tls.mode !== 'required',
   endpoint: ({ endpoint }) => endpoint === undefined,
   pooling: ({ endpoint }) => endpoint?.pooling === 'session',
   schedules: ({ backup }) => backup.schedules.length === 0,

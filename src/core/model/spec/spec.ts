@@ -44,11 +44,8 @@ export interface Spec {
     readonly lagBytesMax: number;
     /** How long to postpone failover after the primary is known to have failed. */
     readonly delayMs: number;
-    /**
-     * How long the primary's disk may be unresponsive before a failover, or 0 for no limit. If
-     * absent, the default applies.
-     */
-    readonly diskTimeoutMs?: number;
+    /** How long the primary's disk may be unresponsive before a failover, or 0 for no limit. */
+    readonly diskTimeoutMs: number;
     /**
      * Failover priorities by server name. The higher priority wins between otherwise equal
      * candidates, and a server with priority 0 is never promoted automatically.
@@ -77,8 +74,7 @@ export interface Spec {
   /** The logical replication publications, if any. */
   readonly publications?: readonly PublicationSpec[];
   readonly subscriptions?: readonly SubscriptionSpec[];
-  /** The TLS settings. If absent, TLS is offered but not required. */
-  readonly tls?: {
+  readonly tls: {
     readonly mode: 'offered' | 'required';
     /** Docker secret with the user's own certificate. */
     readonly secret?: string;
@@ -103,10 +99,10 @@ export interface Spec {
   /** The time between SIGTERM and SIGKILL for a server's container. If absent, the default applies. */
   readonly stopGracePeriodMs?: number;
   /**
-   * If set, the cluster is deleted when its file is removed from the Git repository. Otherwise, it
+   * With `delete`, the cluster is deleted when its file is removed from the Git repository. Otherwise, it
    * keeps running.
    */
-  readonly deletionPolicy?: 'delete';
+  readonly deletionPolicy: 'retain' | 'delete';
 }
 
 export type SharedStorageSpec =
@@ -231,8 +227,8 @@ export interface EndpointSpec {
   readonly clientsMax: number;
   /** How long open transactions may delay a switchover. If absent, the default applies. */
   readonly drainTimeoutMs?: number;
-  /** Existing overlay networks that the endpoints join, if any. */
-  readonly networks?: readonly EndpointNetworkSpec[];
+  /** Existing overlay networks that the endpoints join. */
+  readonly networks: readonly EndpointNetworkSpec[];
 }
 
 export interface EndpointNetworkSpec {

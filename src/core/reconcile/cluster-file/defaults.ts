@@ -36,20 +36,10 @@ import type {
   UpdateSpec,
 } from '../../model/spec/spec';
 import { withPreloadedExtensions } from '../../databases/preloading';
-import { DEFAULT_DISK_TIMEOUT_MS } from '../../swarm/servers/disk-health';
 import { type ParameterValue, formatParameterValue } from '../../databases/parameter-values';
 import { DEFAULT_SCHEDULE } from '../../model/spec/former-defaults';
 
 type BackupDocument = NonNullable<PostgresCluster['spec']['backup']>;
-
-/**
- * Returns the `diskTimeoutMs` field. The field is omitted if it has the default value, so that an
- * unchanged cluster file still matches a spec stored by an earlier pgswarm version.
- */
-function diskTimeoutOf(text: string): Pick<Spec['failover'], 'diskTimeoutMs'> {
-  const diskTimeoutMs = valueOf(parseDuration(text));
-  return diskTimeoutMs === DEFAULT_DISK_TIMEOUT_MS ? {} : { diskTimeoutMs };
-}
 
 /** Builds a spec by applying defaults to a document. `subnet` is the default subnet. */
 export function applySpecDefaults(
@@ -105,7 +95,7 @@ export function applySpecDefaults(
       ttlMs: valueOf(parseDuration(failover.ttl)),
       lagBytesMax: valueOf(parseSize(failover.maxLag)),
       delayMs: valueOf(parseDuration(failover.delay)),
-      ...diskTimeoutOf(failover.diskTimeout),
+      diskTimeoutMs: valueOf(parseDuration(failover.diskTimeout)),
       priorities: sortedByName(failover.priorities),
       failback: failover.failback,
       failbackAfterMs: valueOf(parseDuration(failover.failbackAfter)),
@@ -114,7 +104,8 @@ export function applySpecDefaults(
     ...sharedStorageOf(spec.sharedStorage),
     ...declared,
     ...replicatedTables(spec, postgres.database),
-    ...tlsOf(spec.tls, published),
+    // TLS is required by default if a port is published.
+    tls: { mode: published.publishPorts === false ? 'offered' : 'required', ...spec.tls },
     ...(endpoint === undefined ? {} : { endpoint: endpointOf(endpoint) }),
     archive: {
       compression: archive.compression,
@@ -124,17 +115,8 @@ export function applySpecDefaults(
     backup: backupOf(spec.backup),
     ...containerOf(spec),
     ...stopGracePeriodOf(spec),
-    ...(spec.deletionPolicy === 'delete' ? { deletionPolicy: 'delete' } : {}),
+    deletionPolicy: spec.deletionPolicy ?? DEFAULTS.deletionPolicy,
   };
-}
-
-/** TLS is required by default if a port is published. The field is omitted if TLS is only offered. */
-function tlsOf(
-  declared: PostgresCluster['spec']['tls'] = {},
-  { publishPorts }: Pick<NetworkSpec, 'publishPorts'>,
-): Pick<Spec, 'tls'> {
-  const { mode = publishPorts === false ? 'offered' : 'required', ...others } = declared;
-  return mode === 'offered' && Object.keys(others).length === 0 ? {} : { tls: { mode, ...others } };
 }
 
 const stopGracePeriodOf = ({
@@ -289,15 +271,11 @@ function endpointOf(endpoint: EndpointDocument): EndpointSpec {
     ...(endpoint.drainTimeout === undefined
       ? {}
       : { drainTimeoutMs: valueOf(parseDuration(endpoint.drainTimeout)) }),
-    ...(networks.length === 0
-      ? {}
-      : {
-          networks: networks.map(({ name, aliases = [], readOnlyAliases = [] }) => ({
-            name,
-            aliases: aliases.map((alias) => alias.toLowerCase()),
-            readOnlyAliases: readOnlyAliases.map((alias) => alias.toLowerCase()),
-          })),
-        }),
+    networks: networks.map(({ name, aliases = [], readOnlyAliases = [] }) => ({
+      name,
+      aliases: aliases.map((alias) => alias.toLowerCase()),
+      readOnlyAliases: readOnlyAliases.map((alias) => alias.toLowerCase()),
+    })),
   };
 }
 

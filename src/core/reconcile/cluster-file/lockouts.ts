@@ -9,7 +9,7 @@ const MAX_LISTED_GROUPS = 20;
 
 /** Returns the rules that decide about clients. */
 export const listClientRules = ({ postgres, tls }: Spec): readonly string[] => [
-  ...(tls?.mode === 'required' ? ['hostnossl all all all reject'] : []),
+  ...(tls.mode === 'required' ? ['hostnossl all all all reject'] : []),
   ...postgres.hba,
 ];
 
@@ -21,7 +21,7 @@ export function describeLockouts(spec: Spec, clients: readonly ClientGroup[]): r
       const verdict = judgeLogin(rules, group);
       if (verdict === 'admitted') return [];
       const cause =
-        !group.isEncrypted && spec.tls?.mode === 'required' ? 'tls.mode' : 'postgres.hba';
+        !group.isEncrypted && spec.tls.mode === 'required' ? 'tls.mode' : 'postgres.hba';
       return `${cause} ${verdict === 'rejected' ? 'will' : 'may'} lock out ${describeGroup(group)}`;
     });
   const more = lines.length - MAX_LISTED_GROUPS;

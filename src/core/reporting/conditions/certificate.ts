@@ -17,7 +17,7 @@ import {
 const EXPIRY_WARNING_MS = 14 * 86_400_000;
 
 export const checkCertificateValid: ConditionCheck = (view) => {
-  if (view.spec.tls?.secret === undefined) {
+  if (view.spec.tls.secret === undefined) {
     return createNotConfiguredResult('no user-supplied certificate is configured');
   }
   const [first] = view.servers

@@ -30,7 +30,7 @@ const MD5_PASSWORDS: ClusterWarning = {
 
 function checkServerVerification({ spec, servers }: ClusterView): readonly ClusterWarning[] {
   const { cluster, tls, endpoint, network } = spec;
-  const isExpected = tls?.mode === 'required' || tls?.secret !== undefined;
+  const isExpected = tls.mode === 'required' || tls.secret !== undefined;
   if (!isExpected || (endpoint?.pooling ?? 'none') === 'none' || network.encrypted === true) {
     return [];
   }

@@ -15,7 +15,7 @@ export const hasBypassableRules = ({ spec, servers }: ClusterView): boolean =>
   servers.some(({ lastReport }) => (lastReport?.protocol ?? 1) < PROTOCOL_0_6_0);
 
 const restrictsPrivateNetwork = ({ postgres, network, tls }: Spec): boolean => {
-  const isEncrypted = tls?.mode === 'required' ? true : null;
+  const isEncrypted = tls.mode === 'required' ? true : null;
   const anyone = { role: null, database: null, address: network.subnet, isEncrypted };
   return judgeLogin(postgres.hba, anyone) !== 'admitted';
 };

@@ -34,7 +34,7 @@ export function buildEndpointSettings(
     connectionsMax: Math.max(share, 1),
     ...databaseCountOf(spec),
     ...(endpoint.pooling === 'transaction' ? divideConnectionLimits(spec) : {}),
-    ...(spec.tls?.mode === 'required' ? { isTlsRequired: true as const } : {}),
+    ...(spec.tls.mode === 'required' ? { isTlsRequired: true as const } : {}),
     ...(spec.roles?.some(({ name }) => name === 'postgres') === true
       ? { admitsSuperuser: true as const }
       : {}),

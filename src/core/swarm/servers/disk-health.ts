@@ -5,10 +5,6 @@ import { type DiskHealth } from '../../model/types/storage';
 /** A disk is reported as stalled after this long without progress. */
 export const DISK_STALLED_AFTER_MS = 5_000;
 /**
- * The default value of `failover.diskTimeout`. Stored specs omit the field if it has this value.
- */
-export const DEFAULT_DISK_TIMEOUT_MS = 15_000;
-/**
  * The minimum value of `failover.diskTimeout`. Shorter stalls are reported but never trigger a
  * failover, because they can occur when a file system is frozen for a snapshot.
  */

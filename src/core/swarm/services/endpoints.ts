@@ -164,7 +164,7 @@ function serviceOf(
       Labels: {
         ...identity,
         [CLUSTER_UID_LABEL]: around.uid,
-        ...(endpoint?.networks === undefined ? {} : { [JOINS_NETWORKS_LABEL]: 'true' }),
+        ...((endpoint?.networks ?? []).length === 0 ? {} : { [JOINS_NETWORKS_LABEL]: 'true' }),
       },
       TaskTemplate: {
         ContainerSpec: {
@@ -223,7 +223,7 @@ function serviceOf(
 function extraNames({ endpoint, tls }: Spec, kind: EndpointKind): readonly string[] {
   if (endpoint?.pooling === 'none') return [];
   const aliases = (endpoint?.networks ?? []).flatMap((each) => aliasesOf(each, kind));
-  return [...new Set([...aliases, ...(tls?.names ?? [])])];
+  return [...new Set([...aliases, ...(tls.names ?? [])])];
 }
 
 const joinedNetworks = (

@@ -9,6 +9,7 @@ import { recordLeaderTakeover } from '../../../../src/core/reconcile/transitions
 import { storedRecords, type Configs } from '../../../contract/stored/records';
 import { storedIdentities } from '../../../contract/stored/recovery';
 import { versionsSince } from '../../../support/releases';
+import { running } from '../../../support/world';
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -75,6 +76,14 @@ describe('the codec of the records', () => {
       });
     });
     fc.assert(property, { seed: 120, numRuns: 300 });
+  });
+
+  it('reads an explicit default of 0.5.0 as the same spec as an omitted one', () => {
+    const record = running().record;
+    const stored = asJson(encodeRecord('pgswarm.orders.spec', record));
+    expect(stored['spec']).to.not.have.any.keys('tls', 'deletionPolicy');
+    const spec = { ...(stored['spec'] as Json), tls: { mode: 'offered' } };
+    expect(decodeRecord('pgswarm.orders.spec', { ...stored, spec })).to.deep.equal(record);
   });
 
   it('keeps the fields of a later release', () => {

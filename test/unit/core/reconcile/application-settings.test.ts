@@ -28,7 +28,13 @@ const assignmentOf = (situation: ClusterSnapshot) =>
   findAssignment(buildClusterView(situation, situation.state!), 'pg1')!;
 
 describe('endpoint.networks', () => {
-  const endpoint = { port: 6432, readOnlyPort: null, pooling: 'none', clientsMax: 9 } as const;
+  const endpoint = {
+    port: 6432,
+    readOnlyPort: null,
+    pooling: 'none',
+    clientsMax: 9,
+    networks: [],
+  } as const;
   const backend = { name: 'backend', aliases: ['db'], readOnlyAliases: [] };
   const plain = running({ endpoint });
   const wanted = withSpec(plain, { endpoint: { ...endpoint, networks: [backend] } });

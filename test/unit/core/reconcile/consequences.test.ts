@@ -64,7 +64,13 @@ describe('the consequences of a spec change', () => {
   });
 
   it('removing an endpoint or changing its port disconnects clients', () => {
-    const endpoint = { port: 6432, readOnlyPort: null, pooling: 'session', clientsMax: 9 } as const;
+    const endpoint = {
+      port: 6432,
+      readOnlyPort: null,
+      pooling: 'session',
+      clientsMax: 9,
+      networks: [],
+    } as const;
     const closed =
       "the endpoint's port 6432 will close, which disconnects clients outside the Swarm";
     const opened = "the endpoint's port 7000 will be published on every interface of the nodes";

@@ -479,7 +479,13 @@ const SALES_LOST: DataLoss = {
   ...{ estimatedBytes: 100, measured: null },
 };
 
-const TRANSPARENT = { port: 6432, readOnlyPort: null, pooling: 'none', clientsMax: 100 } as const;
+const TRANSPARENT = {
+  port: 6432,
+  readOnlyPort: null,
+  pooling: 'none',
+  clientsMax: 100,
+  networks: [],
+} as const;
 const proxied = running({ endpoint: TRANSPARENT });
 
 const STRAY_ARCHIVE = { ...HEALTHY_ARCHIVE, window: { ...HEALTHY_ARCHIVE.window!, timeline: 2 } };

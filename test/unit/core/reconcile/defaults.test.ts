@@ -28,13 +28,16 @@ describe('defaults', () => {
         ttlMs: 5000,
         lagBytesMax: 16_777_216,
         delayMs: 0,
+        diskTimeoutMs: 15_000,
         priorities: {},
         failback: 'hold',
         failbackAfterMs: 300_000,
       },
       update: { primary: 'automatic' },
+      tls: { mode: 'offered' },
+      deletionPolicy: 'retain',
       archive: { compression: 'zstd', timeoutMs: 300_000 },
-      endpoint: { port: 6432, readOnlyPort: null, pooling: 'none', clientsMax: 1000 },
+      endpoint: { port: 6432, readOnlyPort: null, pooling: 'none', clientsMax: 1000, networks: [] },
       backup: {
         retention: { keep: 2, maxAgeMs: 7 * 24 * 3_600_000 },
         schedules: [

@@ -20,6 +20,7 @@ const endpoint: EndpointSpec = {
   readOnlyPort: 6433,
   pooling: 'session',
   clientsMax: 1000,
+  networks: [],
 };
 const with_ = running({ endpoint });
 const { networks, secrets, services, tasks } = with_.observation.swarm!;

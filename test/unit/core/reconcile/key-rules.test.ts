@@ -13,7 +13,13 @@ const role = (name: string, changes: Partial<RoleSpec> = {}): RoleSpec => ({
   ...{ name, password: 'generated', connectionLimit: -1, memberOf: [], settings: {} },
   ...changes,
 });
-const endpoint = { port: 6432, readOnlyPort: null, pooling: 'session', clientsMax: 9 } as const;
+const endpoint = {
+  port: 6432,
+  readOnlyPort: null,
+  pooling: 'session',
+  clientsMax: 9,
+  networks: [],
+} as const;
 const pair = running({
   endpoint,
   roles: [role('web'), role('people', { password: 'none' }), role('own', { passwordSecret: 'x' })],

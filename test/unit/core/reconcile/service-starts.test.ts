@@ -158,7 +158,13 @@ describe('an update while a different server has failed', () => {
 });
 
 describe('a pending task', () => {
-  const endpoint = { port: 6432, readOnlyPort: null, pooling: 'session', clientsMax: 9 } as const;
+  const endpoint = {
+    port: 6432,
+    readOnlyPort: null,
+    pooling: 'session',
+    clientsMax: 9,
+    networks: [],
+  } as const;
   const healthy = running({ endpoint });
   const { services, tasks } = healthy.observation.swarm!;
 

@@ -86,8 +86,10 @@ describe('the ports of a new cluster', () => {
   }
 
   it('do not require TLS if the file says so', () => {
-    expect(specOf({ servers: WITH_PORTS, tls: { mode: 'offered' } }).tls).to.equal(undefined);
-    expect(specOf({ servers: WITH_PORTS, tls: { names: ['db'] } }).tls?.mode).to.equal('required');
+    expect(specOf({ servers: WITH_PORTS, tls: { mode: 'offered' } }).tls).to.deep.equal({
+      mode: 'offered',
+    });
+    expect(specOf({ servers: WITH_PORTS, tls: { names: ['db'] } }).tls.mode).to.equal('required');
   });
 
   it('conflict only if both are published', () => {
@@ -180,6 +182,7 @@ describe('a cluster from before version 0.6.0', () => {
       readOnlyPort: null,
       pooling: 'session',
       clientsMax: 1000,
+      networks: [],
     } as const;
     const pooled = await formerWorld(formerSpec({ endpoint }), { endpoint: {} });
     expect(await pgswarm(pooled, 'apply -f FILE', { endpoint: {} })).to.include('unchanged');

@@ -157,7 +157,13 @@ describe('pgswarm init', () => {
   });
 
   it('avoids the ports of clusters whose services do not exist yet', () => {
-    const endpoint = { port: 6432, readOnlyPort: 6433, pooling: 'session', clientsMax: 9 } as const;
+    const endpoint = {
+      port: 6432,
+      readOnlyPort: 6433,
+      pooling: 'session',
+      clientsMax: 9,
+      networks: [],
+    } as const;
     expect(plan({ clusters: [spec({ endpoint })] })).to.include({
       serverPort: 5434,
       endpointPort: 6434,
@@ -298,7 +304,7 @@ describe('pgswarm init', () => {
       it(`adds required TLS and the store ${url.slice(0, 20)}`, async () => {
         const { stdout, stderr } = await init('payments', {}, '--require-tls', '--off-site', url);
         const { spec: generated } = validateDocument(parseDocument(stdout, 'init').document);
-        expect(generated?.tls?.mode).to.equal('required');
+        expect(generated?.tls.mode).to.equal('required');
         expect(generated?.archive.remote).to.containSubset({
           secret: 'payments-off-site',
           ...store,

@@ -17,7 +17,13 @@ import { type EndpointSpec } from '../../../../src/core/model/spec/spec';
 import { createProxyReporter } from '../../../../src/instance/endpoint-report';
 import { round, running, settle, spec, withReport, withSpec } from '../../../support/world';
 
-const none: EndpointSpec = { port: 6432, readOnlyPort: null, pooling: 'none', clientsMax: 500 };
+const none: EndpointSpec = {
+  port: 6432,
+  readOnlyPort: null,
+  pooling: 'none',
+  clientsMax: 500,
+  networks: [],
+};
 const session: EndpointSpec = { ...none, pooling: 'session' };
 const postgres = { ...spec().postgres, hba: ['host all all all scram-sha-256'] };
 const transparent = running({ endpoint: none, postgres });

@@ -28,7 +28,7 @@ const SERVER = '/usr/lib/postgresql/17/bin/postgres';
 
 describe('a new image', () => {
   const steady = running({
-    endpoint: { port: 6432, readOnlyPort: null, pooling: 'session', clientsMax: 10 },
+    endpoint: { port: 6432, readOnlyPort: null, pooling: 'session', clientsMax: 10, networks: [] },
   });
   const changed = withSpec(steady, { image: 'pgswarm:new' });
   const { nodes } = steady.observation.swarm!;

@@ -18,6 +18,7 @@ import {
 } from '../../../../src/core/model/steps';
 import { serviceSpec } from '../../../support/swarm-objects';
 import { listFormerDefaults } from '../../../../src/core/model/spec/former-defaults';
+import { decodeSpecRecord } from '../../../../src/adapters/stored/spec-record';
 
 interface Released {
   readonly document: unknown;
@@ -32,7 +33,8 @@ const RELEASED = JSON.parse(
 ) as Readonly<Record<string, Released>>;
 
 describe('a cluster created by an earlier version', () => {
-  for (const [file, { document, spec: stored, objects }] of Object.entries(RELEASED)) {
+  for (const [file, { document, objects, ...record }] of Object.entries(RELEASED)) {
+    const { spec: stored } = decodeSpecRecord(record);
     const around = {
       ...{ uid: 'uid', image: 'pgswarm:0.1.0', first: null },
       nodeIds: Object.fromEntries(stored.servers.map(({ name }) => [name, `id-of-${name}`])),

@@ -4,7 +4,13 @@ import { type ClusterSnapshot } from '../../../../src/core/model/situation';
 import { running, spec, withReport, withSwarm } from '../../../support/world';
 
 const dockerDisk = { sizeBytes: 9e9, freeBytes: 0, fullInMs: null, stage: 'full' } as const;
-const endpoint = { port: 6432, readOnlyPort: null, pooling: 'session', clientsMax: 100 } as const;
+const endpoint = {
+  port: 6432,
+  readOnlyPort: null,
+  pooling: 'session',
+  clientsMax: 100,
+  networks: [],
+} as const;
 
 function pauseNodes(situation: ClusterSnapshot): ClusterSnapshot {
   const { nodes } = situation.observation.swarm!;
