@@ -744,6 +744,7 @@ export function createInitialClusterState(
     lastRestore: null,
     losses: [],
     changes: 0,
+    // eslint-disable-next-line no-restricted-syntax -- A new record has no role change to advance.
     change: null,
     abortedSwitchover: null,
     lastChange: null,
