@@ -7,8 +7,8 @@
  * started, and then waits longer than `leaseMs`. The takeover is a compare-and-set, which fails if
  * the leader has renewed in the meantime.
  *
- * A leader whose renewals are slow declares a longer lease in the record. Versions before 0.4.0
- * ignore the declaration, so the leases of primaries are always limited by the standard duration.
+ * A leader whose renewals are slow declares a longer lease in the record. The leases of primaries
+ * are nevertheless limited by the standard duration, so they do not depend on that declaration.
  */
 
 /** The leader election record, stored as `pgswarm.leader`. */
