@@ -47,25 +47,17 @@ export interface SpecRestrictions extends SpecAllowlists, SourceClusters {
 
 /** Parses the `PGSWARM_ALLOW_…` variables, which are comma-separated names or patterns. */
 export function parseAllowlists(
-  {
-    images,
-    sources,
-    secrets,
-    networks,
-    superuser,
-  }: Readonly<
-    Partial<Record<'images' | 'sources' | 'secrets' | 'networks' | 'superuser', string | undefined>>
-  >,
+  variables: Partial<Record<Exclude<keyof SpecAllowlists, 'ports'>, string | undefined>>,
   ports: readonly number[],
 ): SpecAllowlists {
   const listIn = (text = ''): readonly string[] =>
     text.split(',').flatMap((each) => each.trim() || []);
   return {
-    images: listIn(images),
-    sources: listIn(sources),
-    secrets: listIn(secrets),
-    networks: listIn(networks),
-    superuser: listIn(superuser),
+    images: listIn(variables.images),
+    sources: listIn(variables.sources),
+    secrets: listIn(variables.secrets),
+    networks: listIn(variables.networks),
+    superuser: listIn(variables.superuser),
     ports,
   };
 }
@@ -111,21 +103,15 @@ export function checkAccessAllowlists(
   allowed: SpecRestrictions,
 ): ValidationFinding[] {
   const { networks, superuser } = allowed;
-  const source = spec.bootstrap?.import;
+  const limit = { patterns: networks, option: '--allow-networks' };
   const isTrusted = superuser.some((pattern) => matchesPattern(cluster, pattern));
   return [
     // A file takes over the cluster that has its name, or the volumes that the cluster left behind.
     ...checkCluster('metadata.name', cluster, allowed),
     ...(spec.endpoint?.networks ?? []).flatMap((network, index) =>
-      checkAllowlist(`spec.endpoint.networks[${index}].name`, network?.name, {
-        patterns: networks,
-        option: '--allow-networks',
-      }),
+      checkAllowlist(`spec.endpoint.networks[${index}].name`, network?.name, limit),
     ),
-    ...checkAllowlist('spec.bootstrap.import.network', source?.network, {
-      patterns: networks,
-      option: '--allow-networks',
-    }),
+    ...checkAllowlist('spec.bootstrap.import.network', spec.bootstrap?.import?.network, limit),
     ...(isTrusted ? [] : listSuperuserFields(spec)).map((at) =>
       createFieldError(
         at,

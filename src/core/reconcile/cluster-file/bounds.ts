@@ -19,6 +19,8 @@ interface Range {
   readonly tooLong: string;
   /** The default, as shown to the user. */
   readonly defaultValue: string;
+  /** Set if zero disables the feature, and is therefore valid. */
+  readonly allowsZero?: true;
 }
 
 /**
@@ -48,6 +50,7 @@ const DISK_TIMEOUT: Range = {
   tooShort: 'the disk timeout is so short that a slow disk or a snapshot could cause a failover',
   tooLong: 'the disk timeout is too long; to disable it, set `diskTimeout: 0s`',
   defaultValue: '15s',
+  allowsZero: true,
 };
 
 /**
@@ -71,6 +74,7 @@ const ARCHIVE_TIMEOUT: Range = {
   tooShort: 'the timeout is too short and would fill the archive with nearly empty segments',
   tooLong: 'the timeout is too long and could delay WAL archiving excessively',
   defaultValue: '5m',
+  allowsZero: true,
 };
 
 /**
@@ -95,6 +99,7 @@ const APPLY_DELAY: Range = {
   tooShort: 'the apply delay is too short to protect against accidental changes',
   tooLong: 'the apply delay exceeds the supported maximum',
   defaultValue: '0s',
+  allowsZero: true,
 };
 
 /**
@@ -139,46 +144,27 @@ const checkDrainTimeout =
   };
 
 /** Checks the syntax and range of the sizes and durations in a spec. */
-export function checkSpecValueRanges({
-  switchover,
-  failover,
-  archive,
-  backup,
-  servers,
-  update,
-  stopGracePeriod,
-  endpoint,
-}: SpecDraft): ValidationFinding[] {
+export function checkSpecValueRanges(spec: SpecDraft): ValidationFinding[] {
+  const { switchover, failover, archive, backup, servers, update, endpoint } = spec;
   return [
     ...(servers ?? []).flatMap((server, index) =>
-      checkDuration(
-        `spec.servers[${index}].applyDelay`,
-        server?.applyDelay,
-        unlessZero(within(APPLY_DELAY)),
-      ),
+      checkDuration(`spec.servers[${index}].applyDelay`, server?.applyDelay, APPLY_DELAY),
     ),
     ...checkQuantity('spec.switchover.maxLag', switchover?.maxLag, parseSize),
-    ...checkDuration('spec.switchover.timeout', switchover?.timeout, within(TIMEOUT)),
-    ...checkDuration(
+    ...checkDuration('spec.switchover.timeout', switchover?.timeout, TIMEOUT),
+    ...checkQuantity(
       'spec.endpoint.drainTimeout',
       endpoint?.drainTimeout,
+      parseDuration,
       checkDrainTimeout(switchover?.timeout),
     ),
     ...checkQuantity('spec.failover.maxLag', failover?.maxLag, parseSize),
-    ...checkDuration('spec.failover.ttl', failover?.ttl, checkLeaseTtl),
-    ...checkDuration('spec.failover.delay', failover?.delay, within(DELAY)),
-    ...checkDuration(
-      'spec.failover.diskTimeout',
-      failover?.diskTimeout,
-      unlessZero(within(DISK_TIMEOUT)),
-    ),
-    ...checkDuration(
-      'spec.failover.failbackAfter',
-      failover?.failbackAfter,
-      within(FAILBACK_AFTER),
-    ),
-    ...checkDuration('spec.stopGracePeriod', stopGracePeriod, within(STOP_GRACE_PERIOD)),
-    ...checkDuration('spec.update.window.duration', update?.window?.duration, within(WINDOW)),
+    ...checkQuantity('spec.failover.ttl', failover?.ttl, parseDuration, checkLeaseTtl),
+    ...checkDuration('spec.failover.delay', failover?.delay, DELAY),
+    ...checkDuration('spec.failover.diskTimeout', failover?.diskTimeout, DISK_TIMEOUT),
+    ...checkDuration('spec.failover.failbackAfter', failover?.failbackAfter, FAILBACK_AFTER),
+    ...checkDuration('spec.stopGracePeriod', spec.stopGracePeriod, STOP_GRACE_PERIOD),
+    ...checkDuration('spec.update.window.duration', update?.window?.duration, WINDOW),
     ...checkQuantity(
       'spec.archive.remote.maxRate',
       archive?.remote?.maxRate,
@@ -188,14 +174,10 @@ export function checkSpecValueRanges({
     ...checkDuration(
       'spec.archive.remote.retention.maxAge',
       archive?.remote?.retention?.maxAge,
-      within(RETENTION_AGE),
+      RETENTION_AGE,
     ),
-    ...checkDuration('spec.archive.timeout', archive?.timeout, unlessZero(within(ARCHIVE_TIMEOUT))),
-    ...checkDuration(
-      'spec.backup.retention.maxAge',
-      backup?.retention?.maxAge,
-      within(RETENTION_AGE),
-    ),
+    ...checkDuration('spec.archive.timeout', archive?.timeout, ARCHIVE_TIMEOUT),
+    ...checkDuration('spec.backup.retention.maxAge', backup?.retention?.maxAge, RETENTION_AGE),
   ];
 }
 
@@ -227,18 +209,14 @@ function checkQuantity(
   return check(at, parsed.value);
 }
 
-const checkDuration = (at: string, text: string | undefined, check: Check): ValidationFinding[] =>
-  checkQuantity(at, text, parseDuration, check);
+const checkDuration = (at: string, text: string | undefined, range: Range): ValidationFinding[] =>
+  checkQuantity(at, text, parseDuration, within(range));
 
-const unlessZero =
-  (check: Check): Check =>
-  (at, value) =>
-    value === 0 ? [] : check(at, value);
-
-function within({ minMs, maxMs, tooShort, tooLong, defaultValue }: Range): Check {
+function within({ minMs, maxMs, tooShort, tooLong, defaultValue, allowsZero }: Range): Check {
   const [least, most] = [formatDuration(minMs), formatDuration(maxMs)];
   const hint = `use a value between ${least} and ${most}; the default is ${defaultValue}`;
   return (at, ms) => {
+    if (ms === 0 && allowsZero === true) return [];
     if (ms < minMs) return [createFieldError(at, tooShort, hint)];
     return ms > maxMs ? [createFieldError(at, tooLong, hint)] : [];
   };

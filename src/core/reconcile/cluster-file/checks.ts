@@ -26,7 +26,6 @@ import {
 } from '../../model/spec/findings';
 import {
   findFreeSubnet,
-  findNodeInSubnet,
   EMPTY_VALIDATION_CONTEXT,
   listUsedSubnets,
   type ValidationContext,
@@ -52,6 +51,7 @@ import {
   parseSubnet,
   subnetSize,
   type Subnet,
+  subnetContainsAddress,
 } from '../../base/subnet';
 import { checkImportSpec } from '../../migration/import/spec';
 import { checkOldDataHolders, checkVersionChange } from '../../migration/major-upgrade/checks';
@@ -386,13 +386,14 @@ const findAllocatedSubnet = (
     ? networks.find(({ name }) => name === networkName(cluster ?? ''))?.subnets[0]
     : undefined;
 
+/** Containers on the subnet would be unable to reach a node whose address lies in it. */
 function checkMachines(
   at: string,
   subnet: Subnet,
-  context: ValidationContext,
+  { nodes }: ValidationContext,
   freeSubnetHint: string,
 ): ValidationFinding[] {
-  const node = findNodeInSubnet(subnet, context);
+  const node = nodes.find(({ address }) => subnetContainsAddress(formatSubnet(subnet), address));
   if (node === undefined) return [];
   const message = `${formatSubnet(subnet)} contains ${node.address}, the address of node ${node.hostname}, so the servers cannot communicate with that node`;
   return [createFieldWarning(at, message, freeSubnetHint)];

@@ -2,6 +2,7 @@
  * Converts a validated document to a spec. Applies defaults, converts durations to milliseconds and
  * sizes to bytes, and normalizes ordering.
  */
+import { mapValues, omitUndefined } from '../../base/objects';
 import { parseNodeSelector } from '../../model/node-selection';
 import { FIRST_CANDIDATE_SUBNET } from './free-subnet';
 import {
@@ -77,7 +78,7 @@ export function applySpecDefaults(
         port: server.port ?? DEFAULTS.servers.port,
         ...delaySettings(server),
         ...storageOf(server),
-        ...(server.upstream === undefined ? {} : { upstream: server.upstream }),
+        ...omitUndefined({ upstream: server.upstream }),
       }))
       .sort((a, b) => compare(a.name, b.name)),
     ...(spec.bootstrap === undefined ? {} : { bootstrap: bootstrapOf(spec.bootstrap) }),
@@ -114,17 +115,13 @@ export function applySpecDefaults(
     },
     backup: backupOf(spec.backup),
     ...containerOf(spec),
-    ...stopGracePeriodOf(spec),
+    ...omitUndefined({ stopGracePeriodMs: msOf(spec.stopGracePeriod) }),
     deletionPolicy: spec.deletionPolicy ?? DEFAULTS.deletionPolicy,
   };
 }
 
-const stopGracePeriodOf = ({
-  stopGracePeriod,
-}: PostgresCluster['spec']): Pick<Spec, 'stopGracePeriodMs'> =>
-  stopGracePeriod === undefined
-    ? {}
-    : { stopGracePeriodMs: valueOf(parseDuration(stopGracePeriod)) };
+const msOf = (text: string | undefined): number | undefined =>
+  text === undefined ? undefined : valueOf(parseDuration(text));
 
 function remoteOf(remote: RemoteArchive | undefined): Pick<ArchiveSpec, 'remote'> {
   if (remote === undefined) return {};
@@ -189,93 +186,68 @@ function declaredObjects(
   const superuser = postgres.networkSuperuser;
   const roles: typeof declared =
     superuser === undefined ? declared : [...(declared ?? []), { name: 'postgres', ...superuser }];
-  return {
-    ...(roles === undefined
-      ? {}
-      : {
-          roles: roles.map(({ access, memberOf = [], settings = {}, ...role }) => {
-            const usual = ACCESS[access ?? ''] ?? NO_ACCESS;
-            return {
-              ...DEFAULTS.roles,
-              ...role,
-              ...(usual.replication === undefined ? {} : { replication: usual.replication }),
-              memberOf: [...usual.memberOf, ...memberOf],
-              settings: { ...usual.settings, ...parametersAsText(settings) },
-            };
-          }),
-        }),
-    ...(databases === undefined
-      ? {}
-      : {
-          databases: databases.map(({ extensions = [], settings, ...database }) => ({
-            ...DEFAULTS.databases,
-            owner,
-            ...database,
-            extensions: [...extensions],
-            ...(settings === undefined ? {} : { settings: parametersAsText(settings) }),
-          })),
-        }),
-  };
+  return omitUndefined({
+    roles: roles?.map(({ access, memberOf = [], settings = {}, ...role }) => {
+      const usual = ACCESS[access ?? ''] ?? NO_ACCESS;
+      return {
+        ...DEFAULTS.roles,
+        ...role,
+        ...omitUndefined({ replication: usual.replication }),
+        memberOf: [...usual.memberOf, ...memberOf],
+        settings: { ...usual.settings, ...parametersAsText(settings) },
+      };
+    }),
+    databases: databases?.map(({ extensions = [], settings, ...database }) => ({
+      ...DEFAULTS.databases,
+      owner,
+      ...database,
+      extensions: [...extensions],
+      ...(settings && { settings: parametersAsText(settings) }),
+    })),
+  });
 }
 
 const CHANGES = ['insert', 'update', 'delete', 'truncate'] as const;
 
-function replicatedTables(
+const replicatedTables = (
   { publications, subscriptions }: PostgresCluster['spec'],
   first: string,
-): Pick<Spec, 'publications' | 'subscriptions'> {
-  return {
-    ...(publications === undefined
-      ? {}
-      : {
-          publications: publications.map(
-            ({ name, database = first, tables = [], schemas = [], publish = CHANGES }) => ({
-              name,
-              database,
-              tables: [...tables],
-              schemas: [...schemas],
-              publish: CHANGES.filter((each) => publish.includes(each)),
-            }),
-          ),
-        }),
-    ...(subscriptions === undefined
-      ? {}
-      : {
-          subscriptions: subscriptions.map(
-            ({ name, database = first, publications: of, from }) => ({
-              name,
-              database,
-              publications: [...of],
-              from: { ...DEFAULTS.subscriptions.from, database, ...from, hosts: [...from.hosts] },
-            }),
-          ),
-        }),
-  };
-}
+): Pick<Spec, 'publications' | 'subscriptions'> =>
+  omitUndefined({
+    publications: publications?.map(
+      ({ name, database = first, tables = [], schemas = [], publish = CHANGES }) => ({
+        name,
+        database,
+        tables: [...tables],
+        schemas: [...schemas],
+        publish: CHANGES.filter((each) => publish.includes(each)),
+      }),
+    ),
+    subscriptions: subscriptions?.map(({ name, database = first, publications: of, from }) => ({
+      name,
+      database,
+      publications: [...of],
+      from: { ...DEFAULTS.subscriptions.from, database, ...from, hosts: [...from.hosts] },
+    })),
+  });
 
 function endpointOf(endpoint: EndpointDocument): EndpointSpec {
-  const {
-    port,
-    readOnlyPort = null,
-    pooling,
-    maxClients,
-    nodes,
-    networks = [],
-  } = { ...DEFAULTS.endpoint, ...endpoint };
+  const { port, readOnlyPort = null, pooling, maxClients } = { ...DEFAULTS.endpoint, ...endpoint };
+  const { nodes, drainTimeout } = endpoint;
+  const networks = (endpoint.networks ?? []).map(
+    ({ name, aliases = [], readOnlyAliases = [] }) => ({
+      name,
+      aliases: aliases.map((alias) => alias.toLowerCase()),
+      readOnlyAliases: readOnlyAliases.map((alias) => alias.toLowerCase()),
+    }),
+  );
   return {
     port,
     readOnlyPort,
     pooling,
     clientsMax: maxClients,
-    ...(nodes === undefined ? {} : { nodes: nodes.map(parseNodeSelector) }),
-    ...(endpoint.drainTimeout === undefined
-      ? {}
-      : { drainTimeoutMs: valueOf(parseDuration(endpoint.drainTimeout)) }),
-    networks: networks.map(({ name, aliases = [], readOnlyAliases = [] }) => ({
-      name,
-      aliases: aliases.map((alias) => alias.toLowerCase()),
-      readOnlyAliases: readOnlyAliases.map((alias) => alias.toLowerCase()),
-    })),
+    ...omitUndefined({ nodes: nodes?.map(parseNodeSelector), drainTimeoutMs: msOf(drainTimeout) }),
+    networks,
   };
 }
 
@@ -283,24 +255,19 @@ function endpointOf(endpoint: EndpointDocument): EndpointSpec {
  * Converts the container settings. Settings that the document does not specify are omitted, so that
  * pgswarm does not manage them.
  */
-function containerOf({
+const containerOf = ({
   resources,
   ulimits,
   logging,
-}: PostgresCluster['spec']): Pick<Spec, 'resources' | 'ulimits' | 'logging'> {
-  return {
-    ...(resources === undefined
-      ? {}
-      : {
-          resources: {
-            limits: amountsOf(resources.limits),
-            reservations: amountsOf(resources.reservations),
-          },
-        }),
-    ...(ulimits === undefined ? {} : { ulimits: sortedByName({ ...ulimits }) }),
-    ...(logging === undefined ? {} : { logging: loggingOf(logging) }),
-  };
-}
+}: PostgresCluster['spec']): Pick<Spec, 'resources' | 'ulimits' | 'logging'> =>
+  omitUndefined({
+    resources: resources && {
+      limits: amountsOf(resources.limits),
+      reservations: amountsOf(resources.reservations),
+    },
+    ulimits: ulimits && sortedByName({ ...ulimits }),
+    logging: logging && loggingOf(logging),
+  });
 
 const amountsOf = ({
   cpus = 0,
@@ -334,7 +301,7 @@ const retentionOf = ({
   maxAge,
 }: BackupDocument['retention'] = {}): BackupSpec['retention'] => ({
   keep: keep ?? null,
-  maxAgeMs: maxAge === undefined ? null : valueOf(parseDuration(maxAge)),
+  maxAgeMs: msOf(maxAge) ?? null,
 });
 
 function backupOf({
@@ -349,11 +316,9 @@ function backupOf({
       ...DEFAULTS.backup.schedules,
       ...schedule,
     })),
-    ...(drill === undefined
-      ? {}
-      : {
-          drill: { schedule: null, query: null, server: null, ...DEFAULTS.backup.drill, ...drill },
-        }),
+    ...(drill && {
+      drill: { schedule: null, query: null, server: null, ...DEFAULTS.backup.drill, ...drill },
+    }),
   };
 }
 
@@ -362,21 +327,15 @@ const compare = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
 const sortedByName = <Value>(values: Readonly<Record<string, Value>>): Record<string, Value> =>
   Object.fromEntries(Object.entries(values).sort(([a], [b]) => compare(a, b)));
 
-function parametersAsText(
+const parametersAsText = (
   parameters: Readonly<Record<string, ParameterValue>>,
-): Record<string, string> {
-  return Object.fromEntries(
-    Object.entries(parameters)
-      .map(([name, value]) => [name, formatParameterValue(value)] as const)
-      .sort(([a], [b]) => compare(a, b)),
-  );
-}
+): Record<string, string> => sortedByName(mapValues(parameters, formatParameterValue));
 
 function nodeSelector({ hostname, id, labels }: NodeChoice): NodeSelector {
   if (hostname !== undefined) return { hostname };
   if (id !== undefined) return { id };
   if (labels === undefined) throw new Error('a node selector requires hostname, id or labels');
-  return { labels: Object.fromEntries(Object.entries(labels).sort(([a], [b]) => compare(a, b))) };
+  return { labels: sortedByName(labels) };
 }
 
 /**
@@ -401,14 +360,9 @@ const bootstrapOf = (bootstrap: {
   readonly restore?: RestoreSource;
   readonly import?: ImportSource;
   readonly replacesOriginal?: boolean;
-}): NonNullable<Spec['bootstrap']> => ({
-  ...(bootstrap.replacesOriginal === undefined
-    ? {}
-    : { replacesOriginal: bootstrap.replacesOriginal }),
-  ...(bootstrap.restore === undefined
-    ? {}
-    : { restore: buildBootstrapRestoreConfig(bootstrap.restore) }),
-  ...(bootstrap.import === undefined
-    ? {}
-    : { import: { ...DEFAULTS.bootstrap.import, ...bootstrap.import } }),
-});
+}): NonNullable<Spec['bootstrap']> =>
+  omitUndefined({
+    replacesOriginal: bootstrap.replacesOriginal,
+    restore: bootstrap.restore && buildBootstrapRestoreConfig(bootstrap.restore),
+    import: bootstrap.import && { ...DEFAULTS.bootstrap.import, ...bootstrap.import },
+  });

@@ -7,13 +7,7 @@ import { type ExistingCluster } from '../../model/spec/existing-clusters';
 import { type FormerDefault } from '../../model/spec/spec';
 import { networkName } from '../../base/names';
 import type { ObservedSwarm } from '../../model/observation';
-import {
-  containsSubnet,
-  formatSubnet,
-  subnetsOverlap,
-  parseSubnet,
-  type Subnet,
-} from '../../base/subnet';
+import { formatSubnet, subnetsOverlap, parseSubnet, type Subnet } from '../../base/subnet';
 
 /**
  * The validation context from Docker: the Swarm's nodes and networks, and the manager's local
@@ -126,15 +120,3 @@ export function chooseClusterSubnet(
     findFreeSubnet(listUsedSubnets(cluster, others, context), context)
   );
 }
-
-/**
- * Finds a node whose address lies in the subnet. Containers on that subnet would be unable to reach
- * the node.
- */
-export const findNodeInSubnet = (
-  subnet: Subnet,
-  { nodes }: ValidationContext,
-): ValidationContext['nodes'][number] | undefined =>
-  nodes.find(({ address }) =>
-    toUsedSubnets(`${address}/32`, '').some((machine) => containsSubnet(subnet, machine.subnet)),
-  );

@@ -62,40 +62,22 @@ function checkPlace({
   ];
 }
 
-function checkStandbys({ servers, replication, endpoint }: SpecDraft): ValidationFinding[] {
-  const remove = 'remove this field';
+function checkStandbys({ servers = [], replication, endpoint }: SpecDraft): ValidationFinding[] {
+  const refuse = (at: string, effect: string): ValidationFinding[] => [
+    createFieldError(at, `${NO_COPY}, so ${effect}`, 'remove this field'),
+  ];
   return [
-    ...(servers ?? []).flatMap((server, index) =>
-      (['replication', 'hotStandby', 'applyDelay', 'upstream'] as const).flatMap((field) =>
-        server?.[field] === undefined
-          ? []
-          : [
-              createFieldError(
-                `spec.servers[${index}].${field}`,
-                `${NO_COPY}, so no standby replays WAL`,
-                remove,
-              ),
-            ],
-      ),
+    ...servers.flatMap((server, index) =>
+      (['replication', 'hotStandby', 'applyDelay', 'upstream'] as const)
+        .filter((field) => server?.[field] !== undefined)
+        .flatMap((field) => refuse(`spec.servers[${index}].${field}`, 'no standby replays WAL')),
     ),
     ...((replication?.synchronous ?? false) === false
       ? []
-      : [
-          createFieldError(
-            'spec.replication.synchronous',
-            `${NO_COPY}, so synchronous replication is not possible`,
-            remove,
-          ),
-        ]),
+      : refuse('spec.replication.synchronous', 'synchronous replication is not possible')),
     ...(endpoint?.readOnlyPort === undefined
       ? []
-      : [
-          createFieldError(
-            'spec.endpoint.readOnlyPort',
-            `${NO_COPY}, so no standby can serve read-only queries`,
-            remove,
-          ),
-        ]),
+      : refuse('spec.endpoint.readOnlyPort', 'no standby can serve read-only queries')),
   ];
 }
 
