@@ -1,6 +1,6 @@
 /** Configures the operator service's variables, secrets and webhook port for a Git repository. */
 import { isSshRepository, parseGitSettings, DEFAULT_WEBHOOK_PORT } from './git-settings';
-import { setPublishedPort, resolvePortOption } from './published-ports';
+import { setPublishedPort } from './published-ports';
 import {
   getServiceEnvironment,
   noopServiceEdit,
@@ -130,7 +130,8 @@ function webhook(chosen: GitOpsOptions['gitWebhook'], secrets: SecretIdsByName):
   return (spec) => {
     const isOn = getEnvVariable(spec, WEBHOOK_SECRET_FILE_VARIABLE) !== null;
     const before = isOn ? (getEnvPort(spec, WEBHOOK_PORT_VARIABLE) ?? DEFAULT_WEBHOOK_PORT) : null;
-    const port = resolvePortOption(chosen, before, DEFAULT_WEBHOOK_PORT);
+    const port =
+      chosen === true ? (before ?? DEFAULT_WEBHOOK_PORT) : chosen === false ? null : chosen;
     const secret =
       port === null
         ? withoutSecret(WEBHOOK_SECRET_FILE_VARIABLE)

@@ -6,16 +6,6 @@ import {
   type ServiceSpecEdit,
 } from './service-spec';
 
-/**
- * Resolves a port option. `true` keeps the current port or, if there is none, selects the default.
- * `false` disables the port and yields null.
- */
-export const resolvePortOption = (
-  chosen: number | boolean,
-  before: number | null,
-  defaultPort: number,
-): number | null => (chosen === true ? (before ?? defaultPort) : chosen === false ? null : chosen);
-
 /** Returns the port on the nodes that leads to the container's `port`, or null if none does. */
 export const findPublishedPort = (spec: ServiceSpec, port: number | null): number | null =>
   spec.EndpointSpec?.Ports?.find((each) => each.TargetPort === port)?.PublishedPort ?? null;

@@ -5,7 +5,13 @@
 import { isLocalImage, imageRegistry } from '../services/image-name';
 import { REGISTRY_CREDENTIALS_FILE, registrySecretName } from '../../base/names';
 import { type SecretIdsByName } from './secret-files';
-import { withSecrets, type SecretReference, type ServiceSpec } from './service-spec';
+import {
+  withSecrets,
+  type ServiceSpec,
+  buildSecretReference,
+  listMountedSecrets,
+  ROOT_ONLY,
+} from './service-spec';
 
 export interface RegistryLoginSecret {
   readonly registry: string;
@@ -19,9 +25,6 @@ export const listImageRegistries = (images: readonly string[]): readonly string[
   ...new Set(images.filter((image) => !isLocalImage(image)).map(imageRegistry)),
 ];
 
-const secretsOf = (spec: ServiceSpec): readonly SecretReference[] =>
-  spec.TaskTemplate.ContainerSpec.Secrets ?? [];
-
 const PREFIX = `${REGISTRY_CREDENTIALS_FILE}.`;
 const fileOf = (registry: string): string => `${PREFIX}${registry}`;
 
@@ -34,7 +37,7 @@ export function withRegistryCredentials(
   needed: readonly string[],
   found: readonly RegistryLoginSecret[],
 ): ServiceSpec {
-  const before = secretsOf(spec);
+  const before = listMountedSecrets(spec);
   const wanted = new Map(found.map((login) => [fileOf(login.registry), login]));
   const files = new Set(needed.map(fileOf));
   const left = before.filter(({ SecretID: id, File: at }) => {
@@ -45,22 +48,16 @@ export function withRegistryCredentials(
   const present = new Set(left.map(({ File: at }) => at?.Name));
   const added = [...wanted].filter(([file]) => !present.has(file));
   if (left.length === before.length && added.length === 0) return spec;
-  return withSecrets(spec, [...left, ...added.map(([file, login]) => mountedAt(file, login))]);
+  const mounted = added.map(([file, login]) => buildSecretReference(file, login, ROOT_ONLY));
+  return withSecrets(spec, [...left, ...mounted]);
 }
-
-/** Builds the secret mount for registry credentials, which are readable only by root. */
-const mountedAt = (file: string, { name, id }: RegistryLoginSecret): SecretReference => ({
-  SecretID: id,
-  SecretName: name,
-  File: { Name: file, UID: '0', GID: '0', Mode: 0o400 },
-});
 
 /**
  * The registries for which the operators have credentials. A user-supplied secret is listed by
  * name, because its registries are unknown.
  */
 export const listRegistryLogins = (spec: ServiceSpec): readonly string[] =>
-  secretsOf(spec).flatMap(({ SecretName: name, File: at }) => {
+  listMountedSecrets(spec).flatMap(({ SecretName: name, File: at }) => {
     if (at?.Name === REGISTRY_CREDENTIALS_FILE) return [`secret ${name}`];
     return at?.Name.startsWith(PREFIX) === true ? [at.Name.slice(PREFIX.length)] : [];
   });
@@ -77,7 +74,7 @@ export function findUnusedRegistrySecrets(
   secrets: SecretIdsByName,
   specs: readonly ServiceSpec[],
 ): readonly string[] {
-  const used = new Set(specs.flatMap(secretsOf).map(({ SecretID: id }) => id));
+  const used = new Set(specs.flatMap(listMountedSecrets).map(({ SecretID: id }) => id));
   return Object.entries(secrets).flatMap(([name, id]) =>
     GENERATED_SECRET_NAME.test(name) && !used.has(id) ? [id] : [],
   );

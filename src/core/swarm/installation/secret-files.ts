@@ -7,6 +7,8 @@ import {
   withMountedSecret,
   type ServiceSpec,
   type ServiceSpecEdit,
+  listMountedSecrets,
+  type SecretReference,
 } from './service-spec';
 
 /** Swarm secret IDs by name. */
@@ -14,13 +16,11 @@ export type SecretIdsByName = Readonly<Record<string, string>>;
 
 const SECRETS_DIRECTORY = '/run/secrets/';
 
+const pathOf = ({ File: at }: SecretReference): string => `${SECRETS_DIRECTORY}${at?.Name ?? ''}`;
+
 export function findMountedSecret(spec: ServiceSpec, file: string): string | null {
   const path = getEnvVariable(spec, file);
-  const { Secrets: all } = spec.TaskTemplate.ContainerSpec;
-  return (
-    all?.find(({ File: at }) => `${SECRETS_DIRECTORY}${at?.Name ?? ''}` === path)?.SecretName ??
-    null
-  );
+  return listMountedSecrets(spec).find((each) => pathOf(each) === path)?.SecretName ?? null;
 }
 
 export function replaceSecret(
@@ -42,10 +42,7 @@ export function withoutSecret(file: string): ServiceSpecEdit {
   return (spec) => {
     const path = getEnvVariable(spec, file);
     if (path === null) return spec;
-    const { Secrets: all } = spec.TaskTemplate.ContainerSpec;
-    const left = (all ?? []).filter(
-      ({ File: at }) => `${SECRETS_DIRECTORY}${at?.Name ?? ''}` !== path,
-    );
+    const left = listMountedSecrets(spec).filter((each) => pathOf(each) !== path);
     return setEnvVariable(file, null)(withContainerSpec(spec, { Secrets: left }));
   };
 }

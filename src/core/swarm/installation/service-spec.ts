@@ -146,10 +146,10 @@ export function withRootKey(spec: ServiceSpec, id: string | undefined): ServiceS
 }
 
 /**
- * The file mode of the root key. Only root needs read access, because the operator runs as root to
- * use the Docker socket.
+ * The file mode of keys and logins. Only root needs read access, because the operator runs as root
+ * to use the Docker socket.
  */
-const ROOT_ONLY = 0o400;
+export const ROOT_ONLY = 0o400;
 
 /** Mounts the next root key. Both keys are valid until the rotation completes. */
 export const withNextRootKey = (spec: ServiceSpec, id: string): ServiceSpec =>
@@ -160,7 +160,7 @@ export function withSingleRootKey(
   spec: ServiceSpec,
   { id, name }: { readonly id: string; readonly name: string },
 ): ServiceSpec {
-  const own = { SecretID: id, SecretName: name, File: fileFor(ROOT_KEY_SECRET, ROOT_ONLY) };
+  const own = buildSecretReference(ROOT_KEY_SECRET, { id, name }, ROOT_ONLY);
   const others = listMountedSecrets(spec).filter(
     ({ SecretName: each }) => !ROOT_KEYS.includes(each),
   );
@@ -183,8 +183,8 @@ export const findNextRootKeySecret = (spec: ServiceSpec): SecretReference | unde
 
 export const hasRootKey = (spec: ServiceSpec): boolean => findRootKeySecret(spec) !== undefined;
 
-const listMountedSecrets = ({ TaskTemplate: template }: ServiceSpec): readonly SecretReference[] =>
-  template.ContainerSpec.Secrets ?? [];
+export const listMountedSecrets = (spec: ServiceSpec): readonly SecretReference[] =>
+  spec.TaskTemplate.ContainerSpec.Secrets ?? [];
 
 export function withMountedSecret(
   spec: ServiceSpec,
@@ -192,16 +192,19 @@ export function withMountedSecret(
   id: string,
   mode: number,
 ): ServiceSpec {
-  const own = { SecretID: id, SecretName: name, File: fileFor(name, mode) };
+  const own = buildSecretReference(name, { id, name }, mode);
   const others = listMountedSecrets(spec).filter(({ SecretName: other }) => other !== name);
   return withSecrets(spec, [...others, own]);
 }
 
-const fileFor = (name: string, mode: number): SecretFile => ({
-  Name: name,
-  UID: '0',
-  GID: '0',
-  Mode: mode,
+export const buildSecretReference = (
+  file: string,
+  { id, name }: { readonly id: string; readonly name: string },
+  mode: number,
+): SecretReference => ({
+  SecretID: id,
+  SecretName: name,
+  File: { Name: file, UID: '0', GID: '0', Mode: mode },
 });
 
 export const withSecrets = (spec: ServiceSpec, all: readonly SecretReference[]): ServiceSpec =>

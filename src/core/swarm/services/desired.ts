@@ -3,6 +3,7 @@
  * Each service is pinned to its node and named volumes. Service definitions do not depend on the
  * replication role, so a role change never replaces a container.
  */
+import { omitUndefined } from '../../base/objects';
 import {
   CLUSTER_LABEL,
   CONTROL_NETWORK,
@@ -154,14 +155,12 @@ export function buildDesiredSwarmObjects(
   };
 }
 
-export function buildDesiredNetwork({ cluster, network }: Spec): DesiredNetwork {
-  const options = buildNetworkOptions(network);
-  return {
-    name: networkName(cluster),
-    cluster,
-    subnet: network.subnet,
-    ...(Object.keys(options).length === 0 ? {} : { options }),
-  };
+export const buildDesiredNetwork = ({ cluster, network }: Spec): DesiredNetwork =>
+  withNetworkOptions(network, { name: networkName(cluster), cluster, subnet: network.subnet });
+
+export function withNetworkOptions(spec: NetworkSpec, network: DesiredNetwork): DesiredNetwork {
+  const options = buildNetworkOptions(spec);
+  return Object.keys(options).length === 0 ? network : { ...network, options };
 }
 
 /** Options for Docker's overlay driver (`docker network create --opt`). */
@@ -180,15 +179,15 @@ function desiredService(
   nodeId: string,
   inputs: DesiredSwarmObjectInputs,
 ): DesiredService {
-  const { cluster } = spec;
+  const { cluster, resources, logging } = spec;
   const name = serviceName(cluster, server.name);
   const { [server.name]: port = server.port } = inputs.ports ?? {};
-  const { formerImportNetworkId } = inputs;
+  const importNetwork = inputs.importSource?.network;
   const identity = { [CLUSTER_LABEL]: cluster, [SERVER_LABEL]: server.name };
   return {
     name,
     server: server.name,
-    ...(formerImportNetworkId === undefined ? {} : { formerImportNetworkId }),
+    ...omitUndefined({ formerImportNetworkId: inputs.formerImportNetworkId }),
     spec: {
       Name: name,
       Labels: { ...identity, [CLUSTER_UID_LABEL]: inputs.uid, ...specManagedLabel(spec) },
@@ -201,33 +200,44 @@ function desiredService(
           { Target: networkName(cluster), Aliases: [server.name] },
           { Target: CONTROL_NETWORK },
           ...(inputs.proxySubnet === undefined ? [] : [{ Target: proxyNetworkName(cluster) }]),
-          ...importNetwork(inputs),
+          ...(importNetwork === undefined ? [] : [{ Target: importNetwork }]),
         ],
-        ...resourcesOf(spec),
-        ...loggingOf(spec),
+        ...omitUndefined({
+          Resources: resources && {
+            Limits: amountsOf(resources.limits),
+            Reservations: amountsOf(resources.reservations),
+          },
+          LogDriver: logging && { Name: logging.driver, Options: logging.options },
+        }),
       },
-      Mode: { Replicated: { Replicas: 1 } },
-      // Avoid running two containers on the same volume.
-      UpdateConfig: { Parallelism: 1, Order: 'stop-first' },
-      // Bypass the virtual IP and the routing mesh, so that the port is published only on the node
-      // that holds the data.
-      EndpointSpec: {
-        Mode: 'dnsrr',
-        Ports:
-          port === null || !publishesServerPorts(spec)
-            ? []
-            : [
-                {
-                  Protocol: 'tcp',
-                  TargetPort: POSTGRES_PORT,
-                  PublishedPort: port,
-                  PublishMode: 'host',
-                },
-              ],
-      },
+      ...buildSingleTaskSettings(publishesServerPorts(spec) ? port : null),
     },
   };
 }
+
+/** The settings that servers and endpoints share. `port` is null if none is published. */
+export const buildSingleTaskSettings = (
+  port: number | null,
+): Pick<DesiredService['spec'], 'Mode' | 'UpdateConfig' | 'EndpointSpec'> => ({
+  Mode: { Replicated: { Replicas: 1 } },
+  // Avoid running two containers on the same volume or host port.
+  UpdateConfig: { Parallelism: 1, Order: 'stop-first' },
+  // Bypass the virtual IP and the routing mesh, so that the port is published only on the task's node.
+  EndpointSpec: {
+    Mode: 'dnsrr',
+    Ports:
+      port === null
+        ? []
+        : [
+            {
+              Protocol: 'tcp',
+              TargetPort: POSTGRES_PORT,
+              PublishedPort: port,
+              PublishMode: 'host',
+            },
+          ],
+  },
+});
 
 /**
  * Builds a label that lists the optional service settings defined in the spec. pgswarm does not
@@ -246,33 +256,10 @@ function specManagedLabel({
   return set.length === 0 ? {} : { [MANAGED_SETTINGS_LABEL]: set.join(' ') };
 }
 
-function resourcesOf({ resources }: Spec): {
-  readonly Resources?: Readonly<Record<string, unknown>>;
-} {
-  if (resources === undefined) return {};
-  const amounts = ({ cpus, memoryBytes }: ResourceQuantities): unknown => ({
-    NanoCPUs: Math.round(cpus * NANO),
-    MemoryBytes: memoryBytes,
-  });
-  const { limits, reservations } = resources;
-  return { Resources: { Limits: amounts(limits), Reservations: amounts(reservations) } };
-}
-
-const loggingOf = ({
-  logging,
-}: Spec): { readonly LogDriver?: Readonly<Record<string, unknown>> } =>
-  logging === undefined ? {} : { LogDriver: { Name: logging.driver, Options: logging.options } };
-
-const ulimitsOf = ({ ulimits }: Spec): Readonly<Record<string, unknown>> =>
-  ulimits === undefined
-    ? {}
-    : {
-        Ulimits: Object.entries(ulimits).map(([Name, limit]) => ({
-          Name,
-          Soft: limit,
-          Hard: limit,
-        })),
-      };
+const amountsOf = ({ cpus, memoryBytes }: ResourceQuantities): unknown => ({
+  NanoCPUs: Math.round(cpus * NANO),
+  MemoryBytes: memoryBytes,
+});
 
 function containerOf(
   spec: Spec,
@@ -280,7 +267,7 @@ function containerOf(
   inputs: DesiredSwarmObjectInputs,
   identity: Readonly<Record<string, string>>,
 ): Readonly<Record<string, unknown>> {
-  const { cluster, stopGracePeriodMs = STOP_GRACE_PERIOD_MS } = spec;
+  const { cluster, ulimits, stopGracePeriodMs = STOP_GRACE_PERIOD_MS } = spec;
   return {
     Image: spec.image ?? inputs.image,
     Args: ['instance'],
@@ -304,7 +291,9 @@ function containerOf(
     // No capabilities are needed, because all processes run as the unprivileged owner of the
     // volumes.
     CapabilityDrop: ['ALL'],
-    ...ulimitsOf(spec),
+    ...(ulimits && {
+      Ulimits: Object.entries(ulimits).map(([Name, limit]) => ({ Name, Soft: limit, Hard: limit })),
+    }),
     Mounts: [
       dataMount(spec, server, identity),
       inputs.withoutArchive?.includes(server.name) === true
@@ -383,11 +372,6 @@ function userSecretMounts(
   const files = new Map(secrets.map(({ file, name }) => [file, name]));
   return [...files].map(([file, name]) => buildSecretMount(file, name));
 }
-
-const importNetwork = ({
-  importSource,
-}: DesiredSwarmObjectInputs): readonly { Target: string }[] =>
-  importSource?.network === undefined ? [] : [{ Target: importSource.network }];
 
 const remoteVolume = ({ archive: { remote } }: Spec): readonly unknown[] =>
   remote?.volume === undefined

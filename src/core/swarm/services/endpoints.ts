@@ -8,7 +8,6 @@ import {
   endpointAlias,
   endpointServiceName,
   networkName,
-  POSTGRES_PORT,
   proxyNetworkName,
   secretName,
   serviceName,
@@ -19,11 +18,12 @@ import { type EndpointSpec, type Spec } from '../../model/spec/spec';
 import { type DesiredService, type DesiredEndpoints } from '../../model/steps';
 import { nodeAddresses } from '../../model/node-selection';
 import {
-  buildNetworkOptions,
   userCertificateMounts,
   buildSecretMount,
   CLUSTER_UID_LABEL,
   type DesiredSwarmObjectInputs,
+  buildSingleTaskSettings,
+  withNetworkOptions,
 } from './desired';
 import { aliasesOf, JOINS_NETWORKS_LABEL } from './joined-networks';
 import { publishesEndpointPorts } from '../../model/spec/published-ports';
@@ -57,13 +57,8 @@ export function buildDesiredEndpoints(
 ): DesiredEndpoints | null {
   const { cluster, endpoint, network } = spec;
   if (endpoint === undefined) return null;
-  const options = buildNetworkOptions(network);
   return {
-    network: {
-      name: applicationNetworkName(cluster),
-      cluster,
-      ...(Object.keys(options).length === 0 ? {} : { options }),
-    },
+    network: withNetworkOptions(network, { name: applicationNetworkName(cluster), cluster }),
     secret: {
       name: secretName(cluster, 'endpoint', around.fingerprints.endpoint),
       cluster,
@@ -199,22 +194,7 @@ function serviceOf(
           ...joinedNetworks(around, kind),
         ],
       },
-      Mode: { Replicated: { Replicas: 1 } },
-      // The old container must release the host port first.
-      UpdateConfig: { Parallelism: 1, Order: 'stop-first' },
-      EndpointSpec: {
-        Mode: 'dnsrr',
-        Ports: !publishesEndpointPorts(spec)
-          ? []
-          : [
-              {
-                Protocol: 'tcp',
-                TargetPort: POSTGRES_PORT,
-                PublishedPort: port,
-                PublishMode: 'host',
-              },
-            ],
-      },
+      ...buildSingleTaskSettings(publishesEndpointPorts(spec) ? port : null),
     },
   };
 }
@@ -243,9 +223,7 @@ export function identifyEndpoint({ spec }: DesiredService): {
   readonly kind: EndpointKind;
   readonly node: string;
 } {
-  const names = environmentOf(spec.TaskTemplate.ContainerSpec).find((each) =>
-    each.startsWith(NAMES),
-  );
+  const names = findVariable(spec, NAMES);
   return {
     kind: spec.Labels[ENDPOINT_LABEL] === 'ro' ? 'ro' : 'rw',
     node: names?.split(',')[1] ?? '',
@@ -263,29 +241,23 @@ const SERVERS = 'PGSWARM_SERVERS=';
  * Keeps an endpoint's existing server list. The endpoint uses the list only to discover the other
  * servers, so updating it is not worth a restart that would disconnect clients.
  */
-export function preserveEndpointServerList(
+export const preserveEndpointServerList = (
   desired: DesiredService,
   actual: unknown,
-): DesiredService {
-  const { TaskTemplate: template } = desired.spec;
-  const wanted = environmentOf(template.ContainerSpec);
-  const present = environmentOf((actual as typeof desired.spec).TaskTemplate.ContainerSpec).find(
-    (each) => each.startsWith(SERVERS),
-  );
-  if (present === undefined) return desired;
-  const Env = wanted.map((each) => (each.startsWith(SERVERS) ? present : each));
-  const ContainerSpec = { ...template.ContainerSpec, Env };
-  return {
-    ...desired,
-    spec: { ...desired.spec, TaskTemplate: { ...template, ContainerSpec } },
-  };
-}
+): DesiredService => keepVariable(desired, actual, SERVERS);
 
-const isProxySetting = (each: string): boolean => each.startsWith(PROXY_CLIENTS);
+function keepVariable(desired: DesiredService, actual: unknown, prefix: string): DesiredService {
+  const present = findVariable(actual, prefix);
+  if (present === undefined) return desired;
+  const { TaskTemplate: template } = desired.spec;
+  const Env = environmentOf(desired.spec).map((each) => (each.startsWith(prefix) ? present : each));
+  const TaskTemplate = { ...template, ContainerSpec: { ...template.ContainerSpec, Env } };
+  return { ...desired, spec: { ...desired.spec, TaskTemplate } };
+}
 
 /** Whether an existing endpoint service runs HAProxy. */
 export const runsProxy = (actual: unknown): boolean =>
-  environmentOf((actual as DesiredService['spec']).TaskTemplate.ContainerSpec).some(isProxySetting);
+  findVariable(actual, PROXY_CLIENTS) !== undefined;
 
 /**
  * Keeps an endpoint on PgBouncer, unless it already runs HAProxy. Used while the servers are still
@@ -298,13 +270,9 @@ export function postponeProxy(
 ): DesiredService {
   if (runsProxy(actual)) return desired;
   const { TaskTemplate: template } = desired.spec;
-  const names = environmentOf((actual as typeof desired.spec).TaskTemplate.ContainerSpec).find(
-    (each) => each.startsWith(NAMES),
-  );
   // PgBouncer still needs the names for its certificate, and changing them would restart it.
-  const Env = environmentOf(template.ContainerSpec)
-    .filter((each) => !isProxySetting(each))
-    .map((each) => (each.startsWith(NAMES) ? (names ?? each) : each));
+  const { spec } = keepVariable(desired, actual, NAMES);
+  const Env = environmentOf(spec).filter((each) => !each.startsWith(PROXY_CLIENTS));
   const Networks = template.Networks.filter(({ Target }) => Target !== proxyNetworkName(cluster));
   const TaskTemplate = { ...template, Networks, ContainerSpec: { ...template.ContainerSpec, Env } };
   return { ...desired, spec: { ...desired.spec, TaskTemplate } };
@@ -312,10 +280,11 @@ export function postponeProxy(
 
 /** Returns the servers that an existing endpoint service contacts when it starts. */
 export const listEndpointServers = (actual: unknown): readonly string[] =>
-  namesIn(listIn(environmentOf((actual as DesiredService['spec']).TaskTemplate.ContainerSpec)));
+  (findVariable(actual, SERVERS) ?? SERVERS).slice(SERVERS.length).split(',');
 
-const environmentOf = (container: Readonly<Record<string, unknown>>): readonly string[] =>
-  (container['Env'] ?? []) as readonly string[];
-const listIn = (environment: readonly string[]): string | undefined =>
-  environment.find((each) => each.startsWith(SERVERS));
-const namesIn = (list = SERVERS): readonly string[] => list.slice(SERVERS.length).split(',');
+const environmentOf = (spec: unknown): readonly string[] =>
+  ((spec as DesiredService['spec']).TaskTemplate.ContainerSpec['Env'] ?? []) as readonly string[];
+
+/** Returns the whole entry that starts with `prefix`, such as `NAME=`. */
+const findVariable = (spec: unknown, prefix: string): string | undefined =>
+  environmentOf(spec).find((each) => each.startsWith(prefix));

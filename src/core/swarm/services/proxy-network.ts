@@ -7,19 +7,12 @@ import { proxyNetworkName } from '../../base/names';
 import { type ObservedNetwork, type ObservedSwarm } from '../../model/observation';
 import { type Spec } from '../../model/spec/spec';
 import { type DesiredNetwork } from '../../model/steps';
-import { buildNetworkOptions } from './desired';
+import { withNetworkOptions } from './desired';
 
 export const needsProxyNetwork = ({ endpoint }: Spec): boolean => endpoint?.pooling === 'none';
 
-export function buildProxyNetwork({ cluster, network }: Spec): DesiredNetwork {
-  const options = buildNetworkOptions(network);
-  return {
-    name: proxyNetworkName(cluster),
-    cluster,
-    isAttachable: false,
-    ...(Object.keys(options).length === 0 ? {} : { options }),
-  };
-}
+export const buildProxyNetwork = ({ cluster, network }: Spec): DesiredNetwork =>
+  withNetworkOptions(network, { name: proxyNetworkName(cluster), cluster, isAttachable: false });
 
 export const findProxyNetwork = (
   { cluster }: Spec,
