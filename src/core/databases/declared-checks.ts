@@ -21,16 +21,13 @@ const PRIVILEGED_ROLES: readonly string[] = [
 const RESERVED_DATABASES: readonly string[] = ['postgres', 'template0', 'template1', 'replication'];
 const RESERVED_ROLES: readonly string[] = ['postgres', 'public', 'none', 'user', 'current_user'];
 
-export function checkRolesAndDatabases({
-  roles = [],
-  databases = [],
-  postgres,
-}: SpecDraft): ValidationFinding[] {
+export function checkRolesAndDatabases(spec: SpecDraft): ValidationFinding[] {
+  const { roles = [], databases = [], postgres } = spec;
   const { owner = DEFAULTS.postgres.owner, database = DEFAULTS.postgres.database } = postgres ?? {};
   return [
-    ...checkNames('spec.roles', roles, { taken: RESERVED_ROLES, first: owner }),
-    ...warnAboutPrivileges({ roles, ...(postgres === undefined ? {} : { postgres }) }),
-    ...checkNames('spec.databases', databases, { taken: RESERVED_DATABASES }),
+    ...checkNames('spec.roles', roles, RESERVED_ROLES, owner),
+    ...warnAboutPrivileges(spec),
+    ...checkNames('spec.databases', databases, RESERVED_DATABASES),
     ...databases.flatMap((each, index) => {
       const other = each?.name === database ? each.owner : undefined;
       if (other === undefined || other === owner) return [];
@@ -75,19 +72,12 @@ const warnAboutPrivileges = (spec: SpecDraft): ValidationFinding[] =>
     ),
   );
 
-interface Names {
-  readonly taken: readonly string[];
-  /**
-   * The name of the role or database that is created at bootstrap. It must not be declared again in
-   * `spec.roles` or `spec.databases`.
-   */
-  readonly first?: string;
-}
-
+/** `first` names the role that is created at bootstrap, which must not be declared again. */
 function checkNames(
   path: string,
   items: readonly ({ readonly name?: string | undefined } | undefined)[],
-  { taken, first }: Names,
+  taken: readonly string[],
+  first?: string,
 ): ValidationFinding[] {
   const seen = new Set<string>();
   return items.flatMap((item, index) => {

@@ -111,7 +111,7 @@ export function buildRolePrivilegeStatements(
     ...role.memberOf
       .filter((group) => !groups.includes(group))
       .map((group) => `grant ${quoted(group)} to ${name}`),
-    ...settingStatements(`role ${name}`, { wanted, present, managedGrants }),
+    ...settingStatements(`role ${name}`, wanted, present, managedGrants),
   ];
 }
 
@@ -149,21 +149,16 @@ function reconcileAttributes(
   };
 }
 
-interface Settings {
-  /** The desired values, keyed by lowercase setting name. */
-  readonly wanted: ReadonlyMap<string, string>;
-  readonly present: ReadonlyMap<string, string>;
-  /** The grants to record in `GRANTS_SETTING`. */
-  readonly managedGrants: ManagedGrants;
-}
-
 /**
  * Returns the statements that reconcile the settings of `subject`, an SQL fragment such as `role
- * "shop"` or `database "shop"`.
+ * "shop"` or `database "shop"`. The maps are keyed by lowercase setting name, and `managedGrants`
+ * is recorded in `GRANTS_SETTING`.
  */
 function settingStatements(
   subject: string,
-  { wanted, present, managedGrants }: Settings,
+  wanted: ReadonlyMap<string, string>,
+  present: ReadonlyMap<string, string>,
+  managedGrants: ManagedGrants,
 ): readonly string[] {
   const grantsJson = JSON.stringify(managedGrants);
   return [
@@ -202,7 +197,7 @@ export function buildDatabaseSettingStatements(
   const [wanted, present] = [byLowerCase(settings), parseObservedSettings(observed)];
   if (wanted.size === 0 && !present.has(GRANTS_SETTING)) return [];
   const managedGrants: ManagedGrants = { memberOf: [], settings: [...wanted.keys()].toSorted() };
-  return settingStatements(`database ${quoted(name)}`, { wanted, present, managedGrants });
+  return settingStatements(`database ${quoted(name)}`, wanted, present, managedGrants);
 }
 
 export function buildDatabaseStatements(

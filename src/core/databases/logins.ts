@@ -67,10 +67,7 @@ export function planLoginChange(
   }
   return {
     statements: [
-      ...enableLoginStatements(
-        { role, name: present, number: login.number },
-        { base, observed: find(present), verifier },
-      ),
+      ...enableLoginStatements(base, login.number, find(present), verifier),
       ...(login.isOverlapping
         ? overlapStatements(base, find(former))
         : disableLoginStatements(role, former, find(former))),
@@ -85,24 +82,14 @@ const isForeign = (observed: ObservedRole | undefined, role: string): boolean =>
 const valueOf = ({ settings }: ObservedRole, name: string): string | undefined =>
   settings.find((each) => each.startsWith(`${name}=`))?.slice(name.length + 1);
 
-interface LoginIdentity {
-  readonly role: string;
-  readonly name: string;
-  readonly number: number;
-}
-
 function enableLoginStatements(
-  { role, name, number }: LoginIdentity,
-  {
-    base,
-    observed,
-    verifier,
-  }: {
-    readonly base: ObservedRole;
-    readonly observed: ObservedRole | undefined;
-    readonly verifier: () => string;
-  },
+  base: ObservedRole,
+  number: number,
+  observed: ObservedRole | undefined,
+  verifier: () => string,
 ): readonly string[] {
+  const role = base.name;
+  const name = nameOf(role, number);
   const isSecond = name !== role;
   const isNew =
     observed === undefined || valueOf(observed, ROTATION_NUMBER_SETTING) !== String(number);
@@ -187,13 +174,9 @@ function syncSettingStatements(
   );
   const databases = new Set([...(wanted?.keys() ?? []), ...(present?.keys() ?? [])]);
   return [
-    ...mirrorSettings(name, { desired: own, current: login?.settings ?? [] }),
+    ...mirrorSettings(name, own, login?.settings),
     ...[...databases].flatMap((database) =>
-      mirrorSettings(name, {
-        desired: wanted?.get(database) ?? [],
-        current: present?.get(database) ?? [],
-        database,
-      }),
+      mirrorSettings(name, wanted?.get(database), present?.get(database), database),
     ),
   ];
 }
@@ -202,21 +185,19 @@ const isInternal = (setting: string): boolean => setting.startsWith('pgswarm.');
 
 function mirrorSettings(
   name: string,
-  lists: {
-    readonly desired: readonly string[];
-    readonly current: readonly string[];
-    readonly database?: string;
-  },
+  wanted: readonly string[] = [],
+  present: readonly string[] = [],
+  database?: string,
 ): readonly string[] {
-  const current = new Map(lists.current.map(splitSetting));
-  const desired = new Map(lists.desired.map(splitSetting));
+  const current = new Map(present.map(splitSetting));
+  const desired = new Map(wanted.map(splitSetting));
   return [
     ...[...current.keys()]
       .filter((setting) => !desired.has(setting) && !isInternal(setting))
-      .map((setting) => buildResetRoleSettingStatement(name, setting, lists.database)),
+      .map((setting) => buildResetRoleSettingStatement(name, setting, database)),
     ...[...desired]
       .filter(([setting, value]) => current.get(setting) !== value)
-      .map(([setting, value]) => buildRoleSettingStatement(name, setting, value, lists.database)),
+      .map(([setting, value]) => buildRoleSettingStatement(name, setting, value, database)),
   ];
 }
 

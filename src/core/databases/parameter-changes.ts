@@ -2,14 +2,15 @@
  * Predicts whether a parameter change needs a reload or a restart. The prediction is used only for
  * plans. Actual restarts are based on each server's `pg_settings.pending_restart`.
  */
+import { mapValues } from '../base/objects';
 import {
   HOT_STANDBY_LIMIT_NAMES,
   effectiveHotStandbyLimit,
   changedDefaultLimits,
 } from '../postgres/limits';
-import { type ReceivedReport } from '../model/observation';
 import { type ClusterSnapshot } from '../model/situation';
 import { type PostgresSpec } from '../model/spec/spec';
+import { userParameters } from './settings';
 
 /**
  * Parameters with `context = 'postmaster'` in PostgreSQL 15 to 19 (manual: "pg_settings").
@@ -69,12 +70,7 @@ function isLowered(name: string, before: Settings, after: Settings): boolean {
 }
 
 const lower = ({ version, parameters }: Settings): Parameters =>
-  Object.fromEntries(
-    Object.entries({ ...changedDefaultLimits(version), ...parameters }).map(([name, value]) => [
-      name.toLowerCase(),
-      value,
-    ]),
-  );
+  userParameters({ parameters: { ...changedDefaultLimits(version), ...parameters } });
 
 /** Simulates the reports that servers will send after receiving the new parameters. */
 export function simulateParameterChange(
@@ -90,17 +86,13 @@ export function simulateParameterChange(
   const lowered = changed.filter((name) =>
     isLowered(name, { version, parameters: before }, record.spec.postgres),
   );
-  const simulateReport = ([server, received]: [string, ReceivedReport]): [
-    string,
-    ReceivedReport,
-  ] => {
+  const reports = mapValues(observation.reports, (received) => {
     const { postgres } = received.report;
-    if (!('pendingRestart' in postgres)) return [server, received];
+    if (!('pendingRestart' in postgres)) return received;
     const pendingRestart = [...new Set([...postgres.pendingRestart, ...changed])].toSorted();
     const settings = { heldBack: lowered, refused: null };
     const report = { ...received.report, settings, postgres: { ...postgres, pendingRestart } };
-    return [server, { ...received, report }];
-  };
-  const reports = Object.fromEntries(Object.entries(observation.reports).map(simulateReport));
+    return { ...received, report };
+  });
   return { ...situation, observation: { ...observation, reports } };
 }

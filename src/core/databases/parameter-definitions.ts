@@ -95,7 +95,7 @@ function checkParameter(
   version: number,
   forms: ParameterDefinitions,
 ): ParameterProblem | null {
-  const all = Object.hasOwn(forms, name) ? (forms[name] ?? []) : [];
+  const all = definitionsOf(name, forms);
   const form = all.find(({ versions }) => versions.includes(version));
   if (form !== undefined) return checkValue(name, text, form) ?? checkContainerSupport(name, text);
   if (OLD_NAMES.includes(name)) return null;
@@ -132,21 +132,18 @@ const MODES: readonly string[] = ['log_file_mode', 'unix_socket_permissions'];
  * 1.1.
  */
 export function isTextParameter(name: string, forms: ParameterDefinitions): boolean {
-  const kinds = kindsOf(name, forms);
-  const isText = kinds.length > 0 && kinds.every((type) => type === 'string');
+  const all = definitionsOf(name.toLowerCase(), forms);
+  const isText = all.length > 0 && all.every(({ type }) => type === 'string');
   return isText || MODES.includes(name.toLowerCase());
 }
 
 export const isNumericParameter = (name: string, forms: ParameterDefinitions): boolean =>
-  kindsOf(name, forms).some((type) => type === 'integer' || type === 'real');
+  definitionsOf(name.toLowerCase(), forms).some(
+    ({ type }) => type === 'integer' || type === 'real',
+  );
 
-function kindsOf(
-  name: string,
-  forms: ParameterDefinitions,
-): readonly ParameterDefinition['type'][] {
-  const key = name.toLowerCase();
-  return (Object.hasOwn(forms, key) ? (forms[key] ?? []) : []).map(({ type }) => type);
-}
+const definitionsOf = (key: string, forms: ParameterDefinitions): readonly ParameterDefinition[] =>
+  Object.hasOwn(forms, key) ? (forms[key] ?? []) : [];
 
 const isIn = (forms: readonly ParameterDefinition[] = [], version: number): boolean =>
   forms.some(({ versions }) => versions.includes(version));

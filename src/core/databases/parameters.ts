@@ -170,27 +170,18 @@ export function checkParameters(
     const earlierName = written.get(plain);
     written.set(plain, name);
     return [
-      ...(earlierName === undefined
-        ? checkName(at, name)
-        : [duplicateParameterError(at, name, earlierName)]),
+      ...checkName(at, name, earlierName),
       ...checkText(at, formatParameterValue(value)),
       ...checkValue(at, plain, formatParameterValue(value), servers),
     ];
   });
 }
 
-const duplicateParameterError = (
-  at: string,
-  name: string,
-  earlierName: string,
-): ValidationFinding =>
-  createFieldError(
-    at,
-    `${quoteForMessage(name)} is the same parameter as ${quoteForMessage(earlierName)}, because parameter names are case-insensitive`,
-    'remove the duplicate',
-  );
-
-function checkName(at: string, name: string): ValidationFinding[] {
+function checkName(at: string, name: string, earlierName?: string): ValidationFinding[] {
+  if (earlierName !== undefined) {
+    const message = `${quoteForMessage(name)} is the same parameter as ${quoteForMessage(earlierName)}, because parameter names are case-insensitive`;
+    return [createFieldError(at, message, 'remove the duplicate')];
+  }
   const plain = name.toLowerCase();
   if (!NAME.test(name)) {
     const hint =

@@ -17,7 +17,7 @@ import {
 } from '../postgres/limits';
 import { REPLICATION_ROLE, serverOfHostName } from '../base/names';
 import { buildSessionOptions } from '../postgres/session';
-import { type ArchiveSpec, type DelayedStandbySpec } from '../model/spec/spec';
+import { type DelayedStandbySpec } from '../model/spec/spec';
 import { type InstanceSettings, type SyncStandbySet } from '../model/protocol';
 import { type ServerLocation, type Upstream } from '../postgres/replication-types';
 import { renderSynchronousStandbyNames } from '../model/sync-sets';
@@ -133,7 +133,7 @@ export function buildRestoreCommand({ wal: { command, socket } }: ServerEnvironm
 export function managedParameters(
   machine: ServerEnvironment,
   user: Parameters,
-  { timeoutMs }: Pick<ArchiveSpec, 'timeoutMs'>,
+  timeoutMs: number,
   delayed: DelayedStandbySpec | undefined,
 ): Parameters {
   const { command, socket } = machine.wal;
@@ -201,11 +201,8 @@ function reservedConnections(user: Parameters): Parameters {
  * Returns the timeout for forced segment switches. The open segment is copied to the archive
  * continuously, so forced switches are needed only for standbys that use WAL shipping.
  */
-const segmentSwitchTimeout = ({
-  archive,
-  leavesSegmentsOpen,
-}: InstanceSettings): Pick<ArchiveSpec, 'timeoutMs'> =>
-  leavesSegmentsOpen === true ? { timeoutMs: 0 } : archive;
+const segmentSwitchTimeoutMs = ({ archive, leavesSegmentsOpen }: InstanceSettings): number =>
+  leavesSegmentsOpen === true ? 0 : archive.timeoutMs;
 
 /** The names of the settings in `managedParameters` that a spec must not set. */
 export const MANAGED_PARAMETER_NAMES: readonly string[] = Object.keys(
@@ -220,7 +217,7 @@ export const MANAGED_PARAMETER_NAMES: readonly string[] = Object.keys(
       wal: { command: '', socket: '' },
     },
     {},
-    { timeoutMs: 0 },
+    0,
     undefined,
   ),
 ).filter((name) => name !== 'wal_level');
@@ -271,10 +268,10 @@ export function renderSettings(
     '',
     '# what pgswarm relies on',
     ...renderParameterLines(
-      managedParameters(machine, user, segmentSwitchTimeout(settings), settings.delayed),
+      managedParameters(machine, user, segmentSwitchTimeoutMs(settings), settings.delayed),
     ),
     ...(Object.keys(held).length === 0 ? [] : ['', '# until the primary has lower ones']),
-    ...renderParameterLines(mapValues(held, String)),
+    ...renderParameterLines(held),
   ]);
 }
 
@@ -299,7 +296,7 @@ export const getRequiredStandbyLimits = (
 export function applyRequiredStandbyLimits(primary: HotStandbyLimits, text: string): string {
   const raised = findInsufficientStandbyLimits(limitsIn(text), primary);
   if (Object.keys(raised).length === 0) return text;
-  return `${text}${joinConfigLines(['', '# what the primary has', ...renderParameterLines(mapValues(raised, String))])}`;
+  return `${text}${joinConfigLines(['', '# what the primary has', ...renderParameterLines(raised)])}`;
 }
 
 /** Reads the limits from a configuration file. The last assignment of each name wins. */
@@ -323,9 +320,6 @@ export const userParameters = <Value>({
   Object.fromEntries(
     Object.entries(parameters).map(([name, value]) => [name.toLowerCase(), value]),
   );
-
-const mapValues = (values: HotStandbyLimits, text: (value: number) => string): Parameters =>
-  Object.fromEntries(Object.entries(values).map(([name, value]) => [name, text(value)]));
 
 /**
  * The path of the password file that is used only for streaming replication. Removing the file
@@ -357,28 +351,19 @@ export function renderUpstreamConfig(
   // Slot synchronization needs a database name (manual: "Replication Slot Synchronization").
   // Streaming ignores it.
   const database = copiesSlots ? ' dbname=postgres' : '';
-  if (upstream === null) {
-    return joinConfigLines([GENERATED_FILE_HEADER, ...renderParameterLines(isolated)]);
+  if (upstream === null) return renderConfigFile(isolated);
+  if (upstream.slot === null) {
+    const polling = { primary_slot_name: '', wal_retrieve_retry_interval: ARCHIVE_POLL_INTERVAL };
+    return renderConfigFile({ ...isolated, ...polling });
   }
   // PostgreSQL synchronizes slots only from a primary, not from an upstream standby.
   const isCascaded = upstream.through !== undefined;
   const streaming = { ...machine, passfile: streamingPassfilePath(machine) };
-  return joinConfigLines([
-    GENERATED_FILE_HEADER,
-    ...renderParameterLines(
-      upstream.slot === null
-        ? {
-            ...isolated,
-            primary_slot_name: '',
-            wal_retrieve_retry_interval: ARCHIVE_POLL_INTERVAL,
-          }
-        : {
-            ...(isCascaded ? isolated : {}),
-            primary_conninfo: `${renderServerConninfo(getStreamingSource(upstream), streaming, machine.server)}${isCascaded ? '' : database}`,
-            primary_slot_name: upstream.slot,
-          },
-    ),
-  ]);
+  return renderConfigFile({
+    ...(isCascaded ? isolated : {}),
+    primary_conninfo: `${renderServerConninfo(getStreamingSource(upstream), streaming, machine.server)}${isCascaded ? '' : database}`,
+    primary_slot_name: upstream.slot,
+  });
 }
 
 /**
@@ -410,10 +395,7 @@ export function parseUpstreamConfig(text: string, systemIdentifier: string): Ups
  * Renders `pgswarm-sync.conf`, which names the synchronous standbys. It has no effect on a standby.
  */
 export function renderSyncConfig(sync: SyncStandbySet | null): string {
-  return joinConfigLines([
-    GENERATED_FILE_HEADER,
-    ...renderParameterLines({ synchronous_standby_names: renderSynchronousStandbyNames(sync) }),
-  ]);
+  return renderConfigFile({ synchronous_standby_names: renderSynchronousStandbyNames(sync) });
 }
 
 /**
@@ -423,14 +405,11 @@ export function renderSyncConfig(sync: SyncStandbySet | null): string {
  * also rows needed by standby queries.
  */
 export const renderSlotSyncConfig = (slots: readonly string[]): string =>
-  joinConfigLines([
-    GENERATED_FILE_HEADER,
-    ...renderParameterLines({
-      hot_standby_feedback: 'on',
-      sync_replication_slots: 'on',
-      synchronized_standby_slots: slots.join(', '),
-    }),
-  ]);
+  renderConfigFile({
+    hot_standby_feedback: 'on',
+    sync_replication_slots: 'on',
+    synchronized_standby_slots: slots.join(', '),
+  });
 
 /** Parses the `synchronized_standby_slots` setting in `pgswarm-subscribers.conf`. */
 export const parseSynchronizedStandbySlots = (text: string): readonly string[] =>
@@ -441,20 +420,14 @@ export const parseSynchronizedStandbySlots = (text: string): readonly string[] =
  * `summaries.ts`).
  */
 export const renderWalSummaryConfig = (isDisabled: boolean): string =>
-  joinConfigLines([
-    GENERATED_FILE_HEADER,
-    ...renderParameterLines(isDisabled ? { summarize_wal: 'off' } : {}),
-  ]);
+  renderConfigFile(isDisabled ? { summarize_wal: 'off' } : {});
 
 /**
  * Renders `pgswarm-load.conf`, which makes new transactions read-only when disk space for WAL runs
  * out. Sessions can override this, because freeing space requires writes.
  */
 export const renderReadOnlyConfig = (isReadOnly: boolean): string =>
-  joinConfigLines([
-    GENERATED_FILE_HEADER,
-    ...renderParameterLines(isReadOnly ? { default_transaction_read_only: 'on' } : {}),
-  ]);
+  renderConfigFile(isReadOnly ? { default_transaction_read_only: 'on' } : {});
 
 /**
  * Renders `pgswarm-recovery.conf`, which disables WAL recycling during recovery. Otherwise, a
@@ -466,13 +439,10 @@ export const renderRecoveryConfig = ({
   isPrimary,
   isRoleChangeImminent = false,
 }: RecoveryConfigOptions): string =>
-  joinConfigLines([
-    GENERATED_FILE_HEADER,
-    ...renderParameterLines({
-      ...(isPrimary ? {} : { wal_recycle: 'off', ...STANDBY_PARAMETERS }),
-      ...(isRoleChangeImminent ? { wal_init_zero: 'off' } : {}),
-    }),
-  ]);
+  renderConfigFile({
+    ...(isPrimary ? {} : { wal_recycle: 'off', ...STANDBY_PARAMETERS }),
+    ...(isRoleChangeImminent ? { wal_init_zero: 'off' } : {}),
+  });
 
 export interface RecoveryConfigOptions {
   readonly isPrimary: boolean;
@@ -560,17 +530,17 @@ export function renderClientToolConninfo(
     }),
     ...(database === undefined ? {} : { dbname: database }),
   };
-  const pairs = Object.entries(more).map(
-    ([name, value]) => `${name}=${quoteConnectionValue(value)}`,
-  );
-  return [renderServerConninfo(upstream, machine, applicationName), ...pairs].join(' ');
+  return `${renderServerConninfo(upstream, machine, applicationName)} ${formatConninfo(more)}`;
 }
 
+const renderConfigFile = (parameters: Parameters): string =>
+  joinConfigLines([GENERATED_FILE_HEADER, ...renderParameterLines(parameters)]);
+
 /** Renders configuration lines, sorted by name. */
-export function renderParameterLines(parameters: Parameters): readonly string[] {
+export function renderParameterLines(parameters: Parameters | HotStandbyLimits): readonly string[] {
   return Object.entries(parameters)
     .toSorted(([a], [b]) => (a < b ? -1 : 1))
-    .map(([name, value]) => `${name} = ${quoteSetting(value)}`);
+    .map(([name, value]) => `${name} = ${quoteSetting(String(value))}`);
 }
 
 /** Quotes a configuration value, escaping newlines (manual: "Parameter Names and Values"). */

@@ -135,11 +135,12 @@ export function planSubscriptionChange(
   }
   const problem = tablesProblem(desired, tables) ?? rowSecurityProblem(publisher, tables);
   if (observed !== undefined) {
-    const isDue = observed.isEnabled && problem === null;
-    return {
-      statements: alterStatements(desired, observed, isDue ? { publisher, tables } : null),
-      problem,
-    };
+    const isCurrent = hasSameElements(
+      publisher.tables.map(formatTableName),
+      tables.followed.map(formatTableName),
+    );
+    const needsRefresh = observed.isEnabled && problem === null && !isCurrent;
+    return { statements: alterStatements(desired, observed, needsRefresh), problem };
   }
   if (problem !== null) return { statements: [], problem };
   if (publisher.slot?.isLost === true) {
@@ -236,17 +237,11 @@ const commitOf = ({ isSynchronous }: DesiredSubscription): 'on' | 'off' =>
 const formatPublications = ({ publications }: DesiredSubscription): string =>
   publications.map(quoteSqlIdentifier).join(', ');
 
-/**
- * Returns the statements that update an existing subscription. `refreshing` holds the published and
- * subscribed tables to compare, or is null if the subscription cannot be refreshed now.
- */
+/** Returns the statements that update an existing subscription. */
 function alterStatements(
   desired: DesiredSubscription,
   observed: ObservedSubscription,
-  refreshing: {
-    readonly publisher: ObservedPublisher;
-    readonly tables: SubscriberTableState;
-  } | null,
+  needsRefresh: boolean,
 ): readonly string[] {
   const alter = `alter subscription ${quoteSqlIdentifier(desired.name)}`;
   return [
@@ -259,18 +254,9 @@ function alterStatements(
     ...(hasSameElements(observed.publications, desired.publications)
       ? []
       : [`${alter} set publication ${formatPublications(desired)} with (refresh = false)`]),
-    ...(refreshing === null || hasSameTables(refreshing) ? [] : [`${alter} refresh publication`]),
+    ...(needsRefresh ? [`${alter} refresh publication`] : []),
   ];
 }
-
-const hasSameTables = ({
-  publisher,
-  tables,
-}: {
-  readonly publisher: ObservedPublisher;
-  readonly tables: SubscriberTableState;
-}): boolean =>
-  hasSameElements(publisher.tables.map(formatTableName), tables.followed.map(formatTableName));
 
 /**
  * Returns an error message if a subscription with the declared name exists but is not managed by
