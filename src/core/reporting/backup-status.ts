@@ -1,4 +1,5 @@
 /** Backups and their schedules as they appear in the cluster status. */
+import { omitUndefined } from '../base/objects';
 import { checkBackupListStaleness } from '../model/evidence';
 import { type ClusterView } from '../model/situation';
 import { type BackupSummary, type ScheduleFailure } from '../model/types/backup';
@@ -90,8 +91,10 @@ function listLocalBackups({ servers }: ClusterView): readonly BackupStatus[] {
     const verified = backupCopies.flatMap(({ backup }) =>
       backup.verification?.problem === null ? backup.verification.at : [],
     );
-    const failedCopy = backupCopies.find(({ backup }) => backup.verification?.problem != null);
-    const partly = backupCopies.find(({ backup }) => backup.verification?.partly !== undefined);
+    const problems = backupCopies.flatMap(({ name, backup: { verification } }) =>
+      verification?.problem == null ? [] : `on ${name}: ${verification.problem}`,
+    );
+    const [partly] = backupCopies.flatMap(({ backup }) => backup.verification?.partly ?? []);
     const unconfirmed = backupCopies.filter(
       ({ report }) => report === null || checkBackupListStaleness(report) !== null,
     );
@@ -103,11 +106,8 @@ function listLocalBackups({ servers }: ClusterView): readonly BackupStatus[] {
         ? {}
         : { unconfirmedOn: unconfirmed.map(({ name }) => name).toSorted() }),
       verifiedAt: verified.toSorted()[0] ?? null,
-      problem:
-        failedCopy === undefined
-          ? null
-          : `on ${failedCopy.name}: ${failedCopy.backup.verification?.problem ?? ''}`,
-      ...(partly === undefined ? {} : { partly: partly.backup.verification?.partly ?? '' }),
+      problem: problems[0] ?? null,
+      ...omitUndefined({ partly }),
     };
   });
 }

@@ -1,4 +1,5 @@
 /** The cluster status shown to users. The format of `status -o json` is a stable interface. */
+import { omitUndefined } from '../base/objects';
 import { describeCorruption } from '../databases/activity/corruption';
 import { type ArchiveStatus } from '../backups/archive/status';
 import { type ScratchRestoreResult } from '../model/types/restore';
@@ -311,7 +312,7 @@ export function buildClusterStatus(
     conditions,
     warnings: collectWarnings(view),
     endpoints: endpointsOf(view),
-    ...endpointStatusesOf(view),
+    ...omitUndefined({ endpointStatuses: listEndpointStatuses(view) }),
     lastChange: getReportedLastChange(state),
     operations: buildOperationStatuses(view),
     backupUnderWay: findingMessage('backup-waits', decision),
@@ -328,11 +329,6 @@ export function buildClusterStatus(
     schedules: buildScheduleStatuses(view),
     decision: { rule: decision.rule, because: decision.because },
   };
-}
-
-function endpointStatusesOf(view: ClusterView): Pick<ClusterStatus, 'endpointStatuses'> {
-  const endpointStatuses = listEndpointStatuses(view);
-  return endpointStatuses === undefined ? {} : { endpointStatuses };
 }
 
 function subscriptionsOf({ primary, state }: ClusterView): Pick<ClusterStatus, 'subscriptions'> {
@@ -427,6 +423,7 @@ function endpointsOf(view: ClusterView): readonly string[] {
 
 function serverStatus(view: ClusterView, server: ServerView): ServerStatus {
   const follows = buildUpstreamStatus(view, server);
+  const replication = buildReplicationStatus(view, server);
   const { workers, certificateExpiresAt, dataDisk } = server.report ?? {};
   const { connections = null, version } = server.asPrimary ?? server.asStandby ?? {};
   return {
@@ -441,14 +438,13 @@ function serverStatus(view: ClusterView, server: ServerView): ServerStatus {
     ...(server.isRemoved ? { removed: true as const } : {}),
     late: hasDelayedReplay(server.spec),
     ...positionsOf(view, server),
-    ...replicationOf(view, server),
-    ...(version === undefined ? {} : { postgresVersion: version }),
+    ...(replication === null ? {} : { replication }),
+    ...omitUndefined({ replayHeldBy: server.asStandby?.heldBy, postgresVersion: version }),
     connections,
     dataVolume: getDataVolumeStatus(server.report),
-    ...(dataDisk === undefined ? {} : { dataDisk }),
+    ...omitUndefined({ dataDisk }),
     archive: getArchiveStatus(server.report, view.situation.now),
-    ...(workers === undefined ? {} : { workers }),
-    ...(certificateExpiresAt === undefined ? {} : { certificateExpiresAt }),
+    ...omitUndefined({ workers, certificateExpiresAt }),
     ...checkSwitchoverEligibility(view, server),
   };
 }
@@ -483,18 +479,6 @@ function positionsOf(
   }
   const { timeline, receivedLsn, replayedLsn } = asStandby;
   return { timeline, receivedLsn, replayedLsn, lagBytes: replayLagBytes(server, view) };
-}
-
-function replicationOf(
-  view: ClusterView,
-  server: ServerView,
-): Pick<ServerStatus, 'replication' | 'replayHeldBy'> {
-  const replication = buildReplicationStatus(view, server);
-  const heldBy = server.asStandby?.heldBy;
-  return {
-    ...(replication === null ? {} : { replication }),
-    ...(heldBy === undefined ? {} : { replayHeldBy: heldBy }),
-  };
 }
 
 function diskFaultState(server: ServerView): string | null {
@@ -540,16 +524,15 @@ export function checkSwitchoverEligibility(
   }
   const because =
     findDataVolumeProblem(server, view) ?? findSwitchoverBlocker(view, server)?.because ?? null;
+  if (because !== null) return { eligible: false, because };
   const damage = describeCorruption(server);
-  if (because === null && damage !== null) {
+  if (damage !== null) {
     return { eligible: true, because: `only with pgswarm promote, because ${damage}` };
   }
-  return because === null
-    ? {
-        eligible: true,
-        because: usesSharedStorage(view)
-          ? 'the server can read the data on the shared storage'
-          : 'the standby is streaming and its lag is within the limit',
-      }
-    : { eligible: false, because };
+  return {
+    eligible: true,
+    because: usesSharedStorage(view)
+      ? 'the server can read the data on the shared storage'
+      : 'the standby is streaming and its lag is within the limit',
+  };
 }

@@ -62,7 +62,8 @@ export function trackConditions(
   return verdicts.map((verdict) => {
     const { condition: previous, unknownSinceMs: earlierMs } =
       before.find(({ condition }) => condition.type === verdict.type) ?? {};
-    const unknownSinceMs = unknownSince(verdict, earlierMs ?? nowMs, nowMs);
+    const { kind, forMs = 0 } = verdict;
+    const unknownSinceMs = kind === 'unknown' ? Math.min(earlierMs ?? nowMs, nowMs - forMs) : null;
     const isInGrace =
       unknownSinceMs !== null &&
       nowMs - unknownSinceMs < MISSING_MEASUREMENT_GRACE_PERIOD_MS &&
@@ -74,12 +75,6 @@ export function trackConditions(
     return { condition: { ...condition, since: since ?? now }, unknownSinceMs };
   });
 }
-
-const unknownSince = (
-  { kind, forMs = 0 }: EvaluatedCondition,
-  earlierMs: number,
-  nowMs: number,
-): number | null => (kind === 'unknown' ? Math.min(earlierMs, nowMs - forMs) : null);
 
 /**
  * Whether the grace period applies to a condition. It also applies in a newly created cluster,

@@ -44,29 +44,32 @@ function checkServerVerification({ spec, servers }: ClusterView): readonly Clust
   return [{ reason: 'ServersNotAuthenticated', message }];
 }
 
+const warn = (reason: Reason, message?: string | null): readonly ClusterWarning[] =>
+  message == null ? [] : [{ reason, message }];
+
 export function collectWarnings(view: ClusterView): readonly ClusterWarning[] {
   const { state, situation, spec } = view;
   if (state.systemIdentifier === null || situation.record.deletion !== null) return [];
   const quorum = buildQuorumWarning(currentLayout(spec, state, view.swarm?.nodes ?? []));
-  const outdated = describeOutdatedRecoveryFile(view);
-  const hold = describeCopyHold(view);
+  const leftoverRoles = view.primary?.report?.declared?.leftoverRoles;
   return [
     ...checkDatabase(view),
-    ...checkLeftoverRoles(view),
+    ...warn('LeftoverRoles', leftoverRoles && describeLeftoverRoles(leftoverRoles)),
     ...(spec.postgres.allowMd5Passwords === true ? [MD5_PASSWORDS] : []),
     ...view.servers.flatMap((server) => listServerWarnings(server, view)),
-    ...checkFailover(view),
-    ...(hold === null ? [] : [{ reason: 'CopyHeld' as const, message: hold }]),
+    ...warn('FailoverUnavailable', describeUnavailableFailover(view)),
+    ...warn('AsynchronousByDefault', describeFormerDefault(view)),
+    ...warn('CopyHeld', describeCopyHold(view)),
     ...checkSubscriptions(view),
     ...checkBackups(view),
-    ...checkRetention(view),
+    ...warn('RetentionChangePending', describePendingRetention(view)),
     ...checkDeletions(view),
     ...checkDataDisks(view),
-    ...(outdated === null ? [] : [{ reason: 'RecoveryFileOutdated' as const, message: outdated }]),
+    ...warn('RecoveryFileOutdated', describeOutdatedRecoveryFile(view)),
     ...listEndpointWarnings(view),
     ...checkPoolerVersion(view),
     ...checkServerVerification(view),
-    ...(quorum === null ? [] : [{ reason: 'TooFewManagers' as const, message: quorum.message }]),
+    ...warn('TooFewManagers', quorum?.message),
   ];
 }
 
@@ -81,14 +84,6 @@ const listServerWarnings = (
     return type === undefined && server === primary ? [{ reason, message }] : [];
   });
 
-function checkFailover(view: ClusterView): readonly ClusterWarning[] {
-  const warnings = [
-    { reason: 'FailoverUnavailable', message: describeUnavailableFailover(view) },
-    { reason: 'AsynchronousByDefault', message: describeFormerDefault(view) },
-  ] as const;
-  return warnings.flatMap(({ reason, message }) => (message === null ? [] : [{ reason, message }]));
-}
-
 function checkDatabase({ primary, spec, state }: ClusterView): readonly ClusterWarning[] {
   if (primary?.report?.closedDatabases?.includes(spec.postgres.database) !== true) return [];
   const advice =
@@ -97,13 +92,6 @@ function checkDatabase({ primary, spec, state }: ClusterView): readonly ClusterW
       : 'If a cutover closed it, use the new cluster. Otherwise, run ALTER DATABASE … ALLOW_CONNECTIONS true.';
   const message = `Database ${spec.postgres.database} does not allow connections. ${advice}`;
   return [{ reason: 'DatabaseClosed', message }];
-}
-
-function checkLeftoverRoles({ primary }: ClusterView): readonly ClusterWarning[] {
-  const names = primary?.report?.declared?.leftoverRoles;
-  return names === undefined
-    ? []
-    : [{ reason: 'LeftoverRoles', message: describeLeftoverRoles(names) }];
 }
 
 const checkSubscriptions = ({ primary }: ClusterView): readonly ClusterWarning[] =>
@@ -119,11 +107,6 @@ const checkDataDisks = ({ servers }: ClusterView): readonly ClusterWarning[] =>
       reason: 'DataInMemory',
       message: `The data of ${name} is on a tmpfs, and will be lost when its node restarts. Set storage.data to a disk, and reclone the server.`,
     }));
-
-function checkRetention(view: ClusterView): readonly ClusterWarning[] {
-  const message = describePendingRetention(view);
-  return message === null ? [] : [{ reason: 'RetentionChangePending', message }];
-}
 
 const checkDeletions = ({ servers }: ClusterView): readonly ClusterWarning[] =>
   servers.flatMap(({ name, report }) =>
@@ -144,12 +127,7 @@ function checkBackups(view: ClusterView): readonly ClusterWarning[] {
   if (listUsableBackups(view).length > 0) return [];
   const doubt = checkRunningServers(view, checkBackupListStaleness);
   if (doubt !== null) {
-    return [
-      {
-        reason: 'BackupsUnknown',
-        message: `Could not determine whether a backup exists: ${doubt.message}.`,
-      },
-    ];
+    return warn('BackupsUnknown', `Could not determine whether a backup exists: ${doubt.message}.`);
   }
   const isDamaged = view.servers.some(({ report }) => report !== null && report.backups.length > 0);
   if (!isDamaged && declinesBackups(view)) return [];

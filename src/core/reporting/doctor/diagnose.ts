@@ -1,4 +1,5 @@
 /** The table of `pgswarm doctor` checks. Each check declares the inputs it needs. */
+import { groupBy } from '../../base/group-by';
 import { checkMissingRecords } from './lost-records';
 import { checkDiskSpace, checkLogLimits } from './disks';
 import {
@@ -31,37 +32,30 @@ import { checkStackNetworks } from './stack-networks';
 import { checkPortConflicts } from './ports';
 import { checkSubnetOverlaps } from './subnets';
 
-interface DoctorCheck {
-  /**
-   * What the check examines, such as `the number of managers`. Shown if the check has to be
-   * skipped.
-   */
-  readonly description: string;
-  readonly check: (examined: DiagnosticResults) => CheckResult;
-}
+type DoctorCheck = (examined: DiagnosticResults) => CheckResult;
 
 type CheckResult =
   | { readonly findings: readonly DoctorFinding[] }
   /** Why an input is missing, or null if the cause is already reported. */
-  | { readonly unknown: string | null };
+  | { readonly unknown: string | null; readonly description: string };
 
-/** Defines a check. `find` runs only if all required inputs are available. */
+/**
+ * Defines a check. `find` runs only if all required inputs are available. `description` says what
+ * the check examines, such as `the number of managers`, and is shown if it has to be skipped.
+ */
 function defineCheck<Question extends keyof DiagnosticData>(
   description: string,
   needs: readonly Question[],
   find: (known: Pick<DiagnosticData, Question>) => readonly DoctorFinding[],
 ): DoctorCheck {
-  return {
-    description,
-    check: (examined) => {
-      const known: Partial<Record<keyof DiagnosticData, unknown>> = {};
-      for (const inputName of needs) {
-        const answer = examined[inputName];
-        if ('unknown' in answer) return { unknown: answer.unknown };
-        known[inputName] = answer.value;
-      }
-      return { findings: find(known as Pick<DiagnosticData, Question>) };
-    },
+  return (examined) => {
+    const known: Partial<Record<keyof DiagnosticData, unknown>> = {};
+    for (const inputName of needs) {
+      const answer = examined[inputName];
+      if ('unknown' in answer) return { unknown: answer.unknown, description };
+      known[inputName] = answer.value;
+    }
+    return { findings: find(known as Pick<DiagnosticData, Question>) };
   };
 }
 
@@ -113,22 +107,16 @@ export function runDoctorChecks(examined: DiagnosticResults): readonly DoctorFin
   if ('unknown' in examined.engine) {
     return [createDockerUnreachableFinding(examined.engine.unknown ?? '')];
   }
-  const results = CHECKS.map(({ description, check }) => ({
-    description,
-    result: check(examined),
-  }));
-  const findings = results.flatMap(({ result }) => ('findings' in result ? result.findings : []));
-  const missing = results.flatMap(({ description, result }) =>
-    'unknown' in result && result.unknown !== null
-      ? [{ description, because: result.unknown }]
-      : [],
+  const results = CHECKS.map((check) => check(examined));
+  const findings = results.flatMap((result) => ('findings' in result ? result.findings : []));
+  const skipped = results.flatMap((result) =>
+    'unknown' in result && result.unknown !== null ? { ...result, because: result.unknown } : [],
   );
   // Group by cause, because one failure can prevent many checks.
-  const reasons = [...new Set(missing.map(({ because }) => because))];
-  const unanswered = reasons.map((because) =>
+  const unanswered = [...groupBy(skipped, ({ because }) => because)].map(([because, checks]) =>
     skippedChecksFinding(
       because,
-      missing.filter((each) => each.because === because).map(({ description }) => description),
+      checks.map(({ description }) => description),
     ),
   );
   return SEVERITIES.flatMap((severity) =>

@@ -1,11 +1,6 @@
 /** Checks free disk space and the size limits on container logs. */
 import { describeVolumeSpace, classifyVolumeSpace } from '../../model/disk-space';
-import {
-  type ContainerDiagnostics,
-  type EngineDiagnostics,
-  type ContainerLogConfig,
-  type HostDiagnostics,
-} from './diagnostics';
+import { type ContainerLogConfig, type DiagnosticData } from './diagnostics';
 import { joinWithAnd, type DoctorFinding } from '../../model/doctor-finding';
 
 /** Docker's default logging driver, which has no size limit unless one is configured. */
@@ -26,10 +21,7 @@ const isUnlimited = ({ driver, sizeMax }: ContainerLogConfig): boolean =>
 export function checkLogLimits({
   engine: { hostname, loggingDriver },
   containers,
-}: {
-  readonly engine: EngineDiagnostics;
-  readonly containers: readonly ContainerDiagnostics[];
-}): DoctorFinding[] {
+}: Pick<DiagnosticData, 'engine' | 'containers'>): DoctorFinding[] {
   const asked = containers.filter(({ log }) => log !== null);
   const unlimited = asked.filter(({ log }) => log !== null && isUnlimited(log));
   if (unlimited.length > 0) {
@@ -46,10 +38,7 @@ export function checkLogLimits({
 export function checkDiskSpace({
   engine,
   machine,
-}: {
-  readonly engine: EngineDiagnostics;
-  readonly machine: HostDiagnostics | null;
-}): DoctorFinding[] {
+}: Pick<DiagnosticData, 'engine' | 'machine'>): DoctorFinding[] {
   const disk = machine?.disk ?? null;
   if (disk === null) return [];
   const space = classifyVolumeSpace({ ...disk, bytesPerSecond: null }, 'ample');

@@ -1,5 +1,5 @@
 /** Checks the Swarm membership and configuration of the connected Docker daemon. */
-import { type EngineDiagnostics, type OperatorDiagnostics } from './diagnostics';
+import { type EngineDiagnostics, type DiagnosticData } from './diagnostics';
 import { joinWithAnd, type DoctorFinding } from '../../model/doctor-finding';
 import { type Reason } from '../../base/reasons';
 
@@ -80,11 +80,7 @@ export function checkSwarmMembership(engine: EngineDiagnostics): DoctorFinding |
 /** Clock skew below this threshold is ignored. */
 const CLOCK_SKEW_THRESHOLD_MS = 5_000;
 
-export function checkClockSkew({
-  engine,
-}: {
-  readonly engine: EngineDiagnostics;
-}): DoctorFinding[] {
+export function checkClockSkew({ engine }: Pick<DiagnosticData, 'engine'>): DoctorFinding[] {
   const { hostname, clockAheadMs } = engine;
   if (clockAheadMs === null || Math.abs(clockAheadMs) < CLOCK_SKEW_THRESHOLD_MS) return [];
   const seconds = Math.round(Math.abs(clockAheadMs) / 1000);
@@ -101,10 +97,7 @@ export function checkClockSkew({
 
 // ── container confinement ────────────────────────────────────────────────────────────────────
 
-interface SecurityCheckInputs {
-  readonly engine: EngineDiagnostics;
-  readonly operator: OperatorDiagnostics;
-}
+type SecurityCheckInputs = Pick<DiagnosticData, 'engine' | 'operator'>;
 
 const SOCKET = '/var/run/docker.sock';
 

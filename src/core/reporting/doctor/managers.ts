@@ -12,9 +12,7 @@ import { currentLayout } from '../what-if/quorum-loss';
 import { buildQuorumWarning } from '../what-if/quorum-warning';
 import { pluralize } from '../../base/plural';
 
-interface Nodes {
-  readonly nodes: readonly NodeDiagnostics[];
-}
+type Nodes = Pick<DiagnosticData, 'nodes'>;
 
 const managersOf = ({ nodes }: Nodes): readonly NodeDiagnostics[] =>
   nodes.filter(({ isManager }) => isManager);
@@ -162,15 +160,14 @@ export function checkManagerAvailability(
 ): DoctorFinding[] {
   const managers = managersOf(inputs);
   const idle = managers.filter(({ availability }) => availability !== 'active');
-  const [first, ...others] = idle;
-  if (first === undefined) return [];
+  if (idle.length === 0) return [];
   const activeManagers = managers.filter(
     ({ availability, state }) => availability === 'active' && state === 'ready',
   );
   const names = joinWithAnd(
     idle.map(({ hostname, availability }) => `${hostname} (${IDLE[availability] ?? availability})`),
   );
-  const activate = `Activate the ${pluralize(idle.length, 'manager', 'managers')}: ${[first, ...others].map(({ hostname }) => `\`docker node update --availability active ${hostname}\``).join(', ')}. To keep other services off the managers, use the constraint node.role==worker.`;
+  const activate = `Activate the ${pluralize(idle.length, 'manager', 'managers')}: ${idle.map(({ hostname }) => `\`docker node update --availability active ${hostname}\``).join(', ')}. To keep other services off the managers, use the constraint node.role==worker.`;
   if (activeManagers.length === 0) {
     return [
       {

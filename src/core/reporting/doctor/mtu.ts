@@ -1,12 +1,7 @@
 /** Checks that overlay network packets fit the MTU of the underlying network. */
 import { DEFAULT_MTU } from '../../swarm/installation/initial-service';
 import { CONTROL_NETWORK, networkName } from '../../base/names';
-import { type Spec } from '../../model/spec/spec';
-import {
-  type EngineDiagnostics,
-  type HostDiagnostics,
-  type NetworkDiagnostics,
-} from './diagnostics';
+import { type DiagnosticData } from './diagnostics';
 import { joinWithAnd, type DoctorFinding } from '../../model/doctor-finding';
 
 export function checkNetworkMtu({
@@ -14,12 +9,7 @@ export function checkNetworkMtu({
   machine,
   networks,
   clusters,
-}: {
-  readonly engine: EngineDiagnostics;
-  readonly machine: HostDiagnostics | null;
-  readonly networks: readonly NetworkDiagnostics[];
-  readonly clusters: readonly Spec[];
-}): DoctorFinding[] {
+}: Pick<DiagnosticData, 'engine' | 'machine' | 'networks' | 'clusters'>): DoctorFinding[] {
   const link = machine?.link ?? null;
   if (link === null || link.mtu >= DEFAULT_MTU) return [];
   const names = [CONTROL_NETWORK, ...clusters.map(({ cluster }) => networkName(cluster))];

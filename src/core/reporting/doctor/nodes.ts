@@ -1,23 +1,20 @@
 /** Checks for unavailable nodes, duplicate host names and differences between nodes. */
+import { groupBy } from '../../base/group-by';
 import { resolveNode } from '../../model/node-selection';
 import { type Spec } from '../../model/spec/spec';
 import { isNewerVersion } from '../../base/versions';
 import { MIN_DOCKER_VERSION } from './engine';
-import { type NodeDiagnostics } from './diagnostics';
+import { type NodeDiagnostics, type DiagnosticData } from './diagnostics';
 import { joinWithAnd, type DoctorFinding } from '../../model/doctor-finding';
 import { pluralize } from '../../base/plural';
 
-interface Nodes {
-  readonly nodes: readonly NodeDiagnostics[];
-}
+type Nodes = Pick<DiagnosticData, 'nodes'>;
 
 const isReady = ({ state }: NodeDiagnostics): boolean => state === 'ready';
 
 /** Groups of nodes that share a host name. */
 const groupDuplicateHostnames = ({ nodes }: Nodes): readonly (readonly NodeDiagnostics[])[] =>
-  [...new Set(nodes.map(({ hostname }) => hostname))]
-    .map((name) => nodes.filter(({ hostname }) => hostname === name))
-    .filter(({ length }) => length > 1);
+  [...groupBy(nodes, ({ hostname }) => hostname).values()].filter(({ length }) => length > 1);
 
 export function checkDuplicateHostnames(inputs: Nodes): DoctorFinding[] {
   return groupDuplicateHostnames(inputs).map((nodes): DoctorFinding => {

@@ -5,23 +5,17 @@ import {
   stripImageDigest,
 } from '../../swarm/services/image-name';
 import { OPERATOR_SERVICE } from '../../base/names';
-import { type Spec } from '../../model/spec/spec';
 import {
   type EngineDiagnostics,
   type NodeDiagnostics,
-  type OperatorDiagnostics,
   type ServiceDiagnostics,
   type TaskDiagnostics,
+  type DiagnosticData,
 } from './diagnostics';
 import { joinWithAnd, type DoctorFinding } from '../../model/doctor-finding';
 import { diagnoseOverlay } from './overlay-faults';
 
-interface OperatorCheckInputs {
-  readonly nodes: readonly NodeDiagnostics[];
-  readonly services: readonly ServiceDiagnostics[];
-  readonly tasks: readonly TaskDiagnostics[];
-  readonly clusters: readonly Spec[];
-}
+type OperatorCheckInputs = Pick<DiagnosticData, 'nodes' | 'services' | 'tasks' | 'clusters'>;
 
 const INSTALL = 'pgswarm install';
 
@@ -200,11 +194,7 @@ export function checkOperatorHealth({
   engine,
   operator,
   services,
-}: {
-  readonly engine: EngineDiagnostics;
-  readonly operator: OperatorDiagnostics;
-  readonly services: readonly ServiceDiagnostics[];
-}): DoctorFinding[] {
+}: Pick<DiagnosticData, 'engine' | 'operator' | 'services'>): DoctorFinding[] {
   if (operator.kind === 'absent') return [];
   if (operator.kind === 'overlay-failing') return [...diagnoseOverlay(operator.faults)];
   if (operator.kind === 'silent') {

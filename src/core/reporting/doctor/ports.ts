@@ -2,25 +2,11 @@
 import { DEFAULTS } from '../../model/spec/generated';
 import { serviceName } from '../../base/names';
 import { resolveNode } from '../../model/node-selection';
-import { type Spec } from '../../model/spec/spec';
-import {
-  type ContainerDiagnostics,
-  type EngineDiagnostics,
-  type NodeDiagnostics,
-  type ServiceDiagnostics,
-  type TaskDiagnostics,
-} from './diagnostics';
+import { type DiagnosticData } from './diagnostics';
 import { type DoctorFinding } from '../../model/doctor-finding';
 import { publishesServerPorts } from '../../model/spec/published-ports';
 
-interface PortCheckInputs {
-  readonly engine: EngineDiagnostics;
-  readonly nodes: readonly NodeDiagnostics[];
-  readonly services: readonly ServiceDiagnostics[];
-  readonly tasks: readonly TaskDiagnostics[];
-  readonly containers: readonly ContainerDiagnostics[];
-  readonly clusters: readonly Spec[];
-}
+type PortCheckInputs = Omit<DiagnosticData, 'networks' | 'operator' | 'machine'>;
 
 /** A service or container that publishes a port. */
 interface PortOwner {

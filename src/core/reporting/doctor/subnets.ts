@@ -7,16 +7,11 @@ import {
   type UsedSubnet,
 } from '../../reconcile/cluster-file/free-subnet';
 import { CONTROL_NETWORK, networkName } from '../../base/names';
-import { type Spec } from '../../model/spec/spec';
 import { formatSubnet, subnetContainsAddress, subnetsOverlap } from '../../base/subnet';
-import { type NetworkDiagnostics, type NodeDiagnostics } from './diagnostics';
+import { type NodeDiagnostics, type DiagnosticData } from './diagnostics';
 import { joinWithAnd, type DoctorFinding } from '../../model/doctor-finding';
 
-interface SubnetCheckInputs {
-  readonly nodes: readonly NodeDiagnostics[];
-  readonly networks: readonly NetworkDiagnostics[];
-  readonly clusters: readonly Spec[];
-}
+type SubnetCheckInputs = Pick<DiagnosticData, 'nodes' | 'networks' | 'clusters'>;
 
 interface ManagedNetwork {
   readonly name: string;

@@ -176,12 +176,12 @@ const BACKUP_METHODS: Readonly<Record<BackupStatus['method'], true>> = {
 
 export function collectClusterSamples(status: ClusterStatus): readonly ClusterSample[] {
   const { cluster, servers } = status;
+  const phase = { label: 'phase', of: Object.keys(PHASES), is: status.phase };
   return [
-    ...buildEnumSamples('pgswarm_cluster_phase', { cluster }, phaseOf(status)),
-    ...status.conditions.map(({ type, status: is }): ClusterSample => {
-      const labels = { cluster, type };
-      return { name: 'pgswarm_cluster_condition', labels, value: Number(is === 'True') };
-    }),
+    ...buildEnumSamples('pgswarm_cluster_phase', { cluster }, phase),
+    ...status.conditions.flatMap(({ type, status: is }) =>
+      buildMetricSamples({ cluster, type }, { pgswarm_cluster_condition: is === 'True' }),
+    ),
     ...status.conditions.flatMap(({ type, reason }) =>
       buildMetricSamples({ cluster, type, reason }, { pgswarm_cluster_condition_info: 1 }),
     ),
@@ -207,8 +207,8 @@ export function collectClusterSamples(status: ClusterStatus): readonly ClusterSa
         pgswarm_cluster_generation: status.generation,
         pgswarm_cluster_term: status.term,
         pgswarm_cluster_timeline: status.timeline,
-        pgswarm_cluster_lease_seconds: msToSeconds(status.lease?.ttlMs ?? null),
-        pgswarm_cluster_lease_left_seconds: msToSeconds(status.lease?.leftMs ?? null),
+        pgswarm_cluster_lease_seconds: msToSeconds(status.lease?.ttlMs),
+        pgswarm_cluster_lease_left_seconds: msToSeconds(status.lease?.leftMs),
         pgswarm_cluster_synchronous_guaranteed:
           status.synchronous === null ? null : status.synchronous.guaranteed !== null,
       },
@@ -222,12 +222,6 @@ export function collectClusterSamples(status: ClusterStatus): readonly ClusterSa
     ...servers.flatMap((server) => collectServerSamples(cluster, server)),
   ];
 }
-
-const phaseOf = ({ phase }: ClusterStatus): Parameters<typeof buildEnumSamples>[2] => ({
-  label: 'phase',
-  of: Object.keys(PHASES),
-  is: phase,
-});
 
 /**
  * A server counts as the primary only if both its own report and the state record identify it as
@@ -244,7 +238,6 @@ function changeSamples({ cluster, lastChange, losses }: ClusterStatus): readonly
       .map((entry) => entry.at)
       .toSorted()
       .at(-1);
-    if (at === undefined) return [];
     return buildMetricSamples(
       { cluster, loss },
       { pgswarm_cluster_last_loss_timestamp_seconds: toUnixSeconds(at) },
@@ -291,7 +284,13 @@ function backupSamples(status: ClusterStatus): readonly ClusterSample[] {
       const newest = good.toSorted((a, b) => a.stoppedAt.localeCompare(b.stoppedAt)).at(-1);
       return buildMetricSamples(
         { cluster, method },
-        { pgswarm_cluster_backups: count(good), ...newestBackup(newest) },
+        {
+          pgswarm_cluster_backups: count(good),
+          pgswarm_cluster_backup_last_success_timestamp_seconds: toUnixSeconds(newest?.stoppedAt),
+          pgswarm_cluster_backup_last_success_bytes: newest?.bytes,
+          pgswarm_cluster_backup_last_success_duration_seconds:
+            newest && (Date.parse(newest.stoppedAt) - Date.parse(newest.startedAt)) / 1000,
+        },
       );
     }),
     ...buildMetricSamples(
@@ -299,23 +298,10 @@ function backupSamples(status: ClusterStatus): readonly ClusterSample[] {
       {
         pgswarm_cluster_backups_broken: count(backups.filter(({ problem }) => problem !== null)),
         pgswarm_cluster_backup_last_failed: hasBackupFailure(status),
-        pgswarm_cluster_backup_next_due_timestamp_seconds: toUnixSeconds(due[0] ?? null),
+        pgswarm_cluster_backup_next_due_timestamp_seconds: toUnixSeconds(due[0]),
       },
     ),
   ];
-}
-
-function newestBackup(
-  newest: BackupStatus | undefined,
-): Readonly<Partial<Record<ClusterSample['name'], number | null>>> {
-  if (newest === undefined) return {};
-  const { startedAt, stoppedAt, bytes } = newest;
-  return {
-    pgswarm_cluster_backup_last_success_timestamp_seconds: toUnixSeconds(stoppedAt),
-    pgswarm_cluster_backup_last_success_bytes: bytes,
-    pgswarm_cluster_backup_last_success_duration_seconds:
-      (Date.parse(stoppedAt) - Date.parse(startedAt)) / 1000,
-  };
 }
 
 function offSiteSamples({ cluster, offSite }: ClusterStatus): readonly ClusterSample[] {
@@ -327,8 +313,7 @@ function offSiteSamples({ cluster, offSite }: ClusterStatus): readonly ClusterSa
       pgswarm_cluster_off_site_waiting_files: waiting,
       pgswarm_cluster_off_site_behind_seconds: (behindMs ?? 0) / 1000,
       pgswarm_cluster_off_site_backups: backups,
-      pgswarm_cluster_off_site_restorable_until_timestamp_seconds:
-        restorableUntil == null ? null : Date.parse(restorableUntil) / 1000,
+      pgswarm_cluster_off_site_restorable_until_timestamp_seconds: toUnixSeconds(restorableUntil),
     },
   );
 }

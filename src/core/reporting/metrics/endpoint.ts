@@ -35,15 +35,13 @@ export const collectEndpointSamples = (
   cluster: string,
   { node, kind, load }: EndpointStatus,
 ): readonly MetricSample<keyof typeof endpointMetricFamilies>[] =>
-  load === undefined
-    ? []
-    : buildMetricSamples(
-        { cluster, endpoint_node: node, kind },
-        {
-          pgswarm_endpoint_clients: load.clients,
-          pgswarm_endpoint_clients_waiting: load.waiting,
-          pgswarm_endpoint_wait_seconds: msToSeconds(load.waitedMs ?? null),
-          pgswarm_endpoint_server_connections: load.connections,
-          pgswarm_endpoint_server_connections_limit: load.connectionsMax ?? null,
-        },
-      );
+  buildMetricSamples(
+    { cluster, endpoint_node: node, kind },
+    {
+      pgswarm_endpoint_clients: load?.clients,
+      pgswarm_endpoint_clients_waiting: load?.waiting,
+      pgswarm_endpoint_wait_seconds: msToSeconds(load?.waitedMs),
+      pgswarm_endpoint_server_connections: load?.connections,
+      pgswarm_endpoint_server_connections_limit: load?.connectionsMax,
+    },
+  );

@@ -18,6 +18,8 @@ export interface MetricSample<Name extends string = string> {
   readonly value: number;
 }
 
+type MetricValue = number | boolean | null | undefined;
+
 export const gauge = (help: string, ...labels: readonly string[]): MetricFamily => ({
   kind: 'gauge',
   help,
@@ -38,14 +40,14 @@ export const histogram = (help: string, buckets: readonly number[]): MetricFamil
 });
 
 /**
- * Builds metric samples. Null values are omitted, because reporting them as 0 would be misleading.
+ * Builds metric samples. Unknown values are omitted, because 0 would be misleading.
  */
 export function buildMetricSamples<Name extends string>(
   labels: Readonly<Record<string, string>>,
-  values: Readonly<Partial<Record<Name, number | boolean | null>>>,
+  values: Readonly<Partial<Record<Name, MetricValue>>>,
 ): readonly MetricSample<Name>[] {
-  return (Object.entries(values) as [Name, number | boolean | null][]).flatMap(([name, value]) =>
-    value === null ? [] : [{ name, labels, value: Number(value) }],
+  return (Object.entries(values) as [Name, MetricValue][]).flatMap(([name, value]) =>
+    value == null ? [] : [{ name, labels, value: Number(value) }],
   );
 }
 
@@ -61,8 +63,8 @@ export const buildEnumSamples = <Name extends string>(
     value: Number(each === choice.is),
   }));
 
-export const msToSeconds = (ms: number | null): number | null => (ms === null ? null : ms / 1000);
+export const msToSeconds = (ms?: number | null): number | null => (ms == null ? null : ms / 1000);
 
 /** Converts an ISO 8601 time to Unix seconds. */
-export const toUnixSeconds = (at: string | null): number | null =>
-  at === null ? null : Date.parse(at) / 1000;
+export const toUnixSeconds = (at?: string | null): number | null =>
+  at == null ? null : Date.parse(at) / 1000;

@@ -1,6 +1,6 @@
 /** The instance manager's own metrics, which are available even if no operator is reachable. */
 import { locateLsn, type Lsn } from '../../postgres/lsn';
-import { type PostgresReport, type Report } from '../../model/protocol';
+import { type Report } from '../../model/protocol';
 import {
   counter,
   gauge,
@@ -94,7 +94,9 @@ type InstanceSample = MetricSample<keyof typeof instanceMetricFamilies>;
 
 export function collectInstanceSamples(input: InstanceMetricsInput): readonly InstanceSample[] {
   const { postgres, currentAssignment, archive } = input.report;
-  const { role, timeline, position, received } = extractRunningState(postgres);
+  const primary = postgres.state === 'primary' ? postgres : null;
+  const standby = postgres.state === 'standby' ? postgres : null;
+  const { state: role = null, timeline } = primary ?? standby ?? {};
   return [
     ...buildEnumSamples(
       'pgswarm_instance_role',
@@ -106,13 +108,13 @@ export function collectInstanceSamples(input: InstanceMetricsInput): readonly In
       {
         pgswarm_instance_up: role !== null,
         pgswarm_instance_healthy: input.isHealthy,
-        pgswarm_instance_term: currentAssignment?.term ?? null,
+        pgswarm_instance_term: currentAssignment?.term,
         pgswarm_instance_timeline: timeline,
-        pgswarm_instance_wal_position_bytes: bytesOf(position),
-        pgswarm_instance_wal_received_position_bytes: bytesOf(received),
+        pgswarm_instance_wal_position_bytes: bytesOf(primary?.lsn ?? standby?.replayedLsn),
+        pgswarm_instance_wal_received_position_bytes: bytesOf(standby?.receivedLsn),
         pgswarm_instance_lease_left_seconds: msToSeconds(input.leaseLeftMs),
         pgswarm_instance_leader_silence_seconds: msToSeconds(input.contactAgeMs),
-        pgswarm_instance_archive_waiting_files: archive?.waiting ?? null,
+        pgswarm_instance_archive_waiting_files: archive?.waiting,
       },
     ),
     ...(role === null || input.statistics === undefined
@@ -121,33 +123,5 @@ export function collectInstanceSamples(input: InstanceMetricsInput): readonly In
   ];
 }
 
-interface RunningState {
-  readonly role: 'primary' | 'standby' | null;
-  readonly timeline: number | null;
-  readonly position: Lsn | null;
-  readonly received: Lsn | null;
-}
-
-function extractRunningState(postgres: PostgresReport): RunningState {
-  switch (postgres.state) {
-    case 'primary':
-      return {
-        role: 'primary',
-        timeline: postgres.timeline,
-        position: postgres.lsn,
-        received: null,
-      };
-    case 'standby':
-      return {
-        role: 'standby',
-        timeline: postgres.timeline,
-        position: postgres.replayedLsn,
-        received: postgres.receivedLsn,
-      };
-    default:
-      return { role: null, timeline: null, position: null, received: null };
-  }
-}
-
-const bytesOf = (lsn: Lsn | null): number | null =>
-  lsn === null ? null : locateLsn(lsn, 1).number;
+const bytesOf = (lsn?: Lsn | null): number | null =>
+  lsn == null ? null : locateLsn(lsn, 1).number;

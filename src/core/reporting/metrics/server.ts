@@ -1,5 +1,4 @@
 /** Exposes each server's status as metrics. */
-import { type ReplicationStatus } from '../../availability/replication/replication-status';
 import { type ServerStatus } from '../status';
 import { type VolumeSpace } from '../../model/types/storage';
 import {
@@ -110,7 +109,7 @@ export function collectServerSamples(
   cluster: string,
   server: ServerStatus,
 ): readonly ServerSample[] {
-  const { name, archive } = server;
+  const { name, archive, dataDisk, replication, workers = [] } = server;
   const labels = { cluster, server: name };
   return [
     ...buildEnumSamples('pgswarm_server_role', labels, {
@@ -127,67 +126,47 @@ export function collectServerSamples(
       pgswarm_server_lag_bytes: server.lagBytes,
       pgswarm_server_replay_held:
         server.role === 'standby' ? server.replayHeldBy !== undefined : null,
-      pgswarm_server_connections: server.connections?.used ?? null,
-      pgswarm_server_connections_max: server.connections?.allowed ?? null,
+      pgswarm_server_connections: server.connections?.used,
+      pgswarm_server_connections_max: server.connections?.allowed,
+      pgswarm_server_data_disk_healthy: dataDisk === undefined ? null : dataDisk.state === 'ok',
+      pgswarm_server_certificate_expiry_timestamp_seconds: toUnixSeconds(
+        server.certificateExpiresAt,
+      ),
     }),
-    ...managerSamples(labels, server),
-    ...replicationSamples(labels, server.replication?.positions ?? {}),
-    ...diskSpaceSamples(labels, 'data', server.dataVolume),
-    ...diskSpaceSamples(labels, 'archive', archive?.room ?? null),
+    ...workers.flatMap(({ name: worker, failure, lastSuccessAgeMs }) =>
+      buildMetricSamples(
+        { ...labels, worker },
+        {
+          pgswarm_server_worker_failing_seconds: failure === null ? 0 : msToSeconds(failure.forMs),
+          pgswarm_server_worker_last_success_age_seconds: msToSeconds(lastSuccessAgeMs),
+        },
+      ),
+    ),
+    ...Object.entries(replication?.positions ?? {}).flatMap(
+      ([position, { behindBytes, delayMs }]) =>
+        buildMetricSamples(
+          { ...labels, position },
+          {
+            pgswarm_server_replication_behind_bytes: behindBytes,
+            pgswarm_server_replication_delay_seconds: msToSeconds(delayMs),
+          },
+        ),
+    ),
+    ...diskSpaceSamples({ ...labels, volume: 'data' }, server.dataVolume),
+    ...diskSpaceSamples({ ...labels, volume: 'archive' }, archive?.room),
     ...(archive === null ? [] : archiveSamples(labels, archive)),
   ];
 }
 
-const managerSamples = (
-  labels: Readonly<Record<string, string>>,
-  { certificateExpiresAt, dataDisk, workers = [] }: ServerStatus,
-): readonly ServerSample[] => [
-  ...buildMetricSamples(labels, {
-    pgswarm_server_data_disk_healthy: dataDisk === undefined ? null : dataDisk.state === 'ok',
-    pgswarm_server_certificate_expiry_timestamp_seconds: toUnixSeconds(
-      certificateExpiresAt ?? null,
-    ),
-  }),
-  ...workers.flatMap(({ name, failure, lastSuccessAgeMs }) =>
-    buildMetricSamples(
-      { ...labels, worker: name },
-      {
-        pgswarm_server_worker_failing_seconds: failure === null ? 0 : msToSeconds(failure.forMs),
-        pgswarm_server_worker_last_success_age_seconds: msToSeconds(lastSuccessAgeMs),
-      },
-    ),
-  ),
-];
-
-const replicationSamples = (
-  labels: Readonly<Record<string, string>>,
-  positions: ReplicationStatus['positions'],
+const diskSpaceSamples = (
+  labels: ServerSample['labels'],
+  room?: VolumeSpace | null,
 ): readonly ServerSample[] =>
-  Object.entries(positions).flatMap(([position, { behindBytes, delayMs }]) =>
-    buildMetricSamples(
-      { ...labels, position },
-      {
-        pgswarm_server_replication_behind_bytes: behindBytes,
-        pgswarm_server_replication_delay_seconds: msToSeconds(delayMs),
-      },
-    ),
-  );
-
-function diskSpaceSamples(
-  labels: Readonly<Record<string, string>>,
-  volume: 'data' | 'archive',
-  room: VolumeSpace | null,
-): readonly ServerSample[] {
-  if (room === null) return [];
-  return buildMetricSamples(
-    { ...labels, volume },
-    {
-      pgswarm_server_volume_size_bytes: room.sizeBytes,
-      pgswarm_server_volume_free_bytes: room.freeBytes,
-      pgswarm_server_volume_full_in_seconds: msToSeconds(room.fullInMs),
-    },
-  );
-}
+  buildMetricSamples(labels, {
+    pgswarm_server_volume_size_bytes: room?.sizeBytes,
+    pgswarm_server_volume_free_bytes: room?.freeBytes,
+    pgswarm_server_volume_full_in_seconds: msToSeconds(room?.fullInMs),
+  });
 
 function archiveSamples(
   labels: Readonly<Record<string, string>>,
@@ -200,11 +179,9 @@ function archiveSamples(
     pgswarm_server_archive_waiting_files: waiting,
     pgswarm_server_archive_behind_seconds: msToSeconds(behindMs),
     pgswarm_server_recovery_window_start_timestamp_seconds: toUnixSeconds(
-      window?.points?.earliest.at ?? null,
+      window?.points?.earliest.at,
     ),
-    pgswarm_server_recovery_window_end_timestamp_seconds: toUnixSeconds(
-      window?.points?.latest.at ?? null,
-    ),
+    pgswarm_server_recovery_window_end_timestamp_seconds: toUnixSeconds(window?.points?.latest.at),
     pgswarm_server_recovery_window_whole:
       window === null ? null : window.points !== null && !window.isDisturbed,
   });

@@ -171,18 +171,11 @@ function outagesOf(spec: Spec, hasCandidateOnOtherNode: boolean): readonly Downt
   return faults.map((fault) => estimateDowntime(spec, fault));
 }
 
-const RANGES: Readonly<Record<FailureScenario, (spec: Spec) => DurationRange>> = {
-  container: nodeLost,
-  node: nodeLost,
-  operatorLeader: operatorLeaderLost,
-  swarmLeader: swarmLeaderLost,
-};
-
 /** Estimates the write downtime during a failover in the given failure scenario. */
-export const estimateDowntime = (spec: Spec, fault: FailureScenario): DowntimeEstimate => ({
-  fault,
-  ...RANGES[fault](spec),
-});
+export function estimateDowntime(spec: Spec, fault: FailureScenario): DowntimeEstimate {
+  if (fault === 'operatorLeader') return { fault, ...operatorLeaderLost(spec) };
+  return { fault, ...(fault === 'swarmLeader' ? swarmLeaderLost(spec) : nodeLost(spec)) };
+}
 
 /**
  * Estimates the downtime when the primary or its node fails. Failover must wait for the lease

@@ -32,18 +32,11 @@ export function estimateLeaderLossDowntime(
   return { fault: leader, ...downtimeBetween(primaryStopTime(expiry, ttlMs), takeover) };
 }
 
-/** The time from the failure to a later event, in the best, typical and worst case. */
-interface TimeEstimate {
-  readonly bestMs: number;
-  readonly typicalMs: number;
-  readonly worstMs: number;
-}
-
 /**
  * Estimates when the primary's last lease expires. That lease was granted up to one heartbeat
  * interval before the failure, and cannot outlast the operator's own leadership lease.
  */
-function lastLeaseExpiry(ttlMs: number): TimeEstimate {
+function lastLeaseExpiry(ttlMs: number): DurationRange {
   const { bestMs, typicalMs, worstMs } = OPERATOR_STEP_DOWN_TIME;
   return timeEstimate(
     Math.min(ttlMs, bestMs),
@@ -57,9 +50,9 @@ function lastLeaseExpiry(ttlMs: number): TimeEstimate {
  * expires.
  */
 function primaryStopTime(
-  { bestMs, typicalMs, worstMs }: TimeEstimate,
+  { bestMs, typicalMs, worstMs }: DurationRange,
   ttlMs: number,
-): TimeEstimate {
+): DurationRange {
   const marginMs = ttlMs - computeLeaseTimings(ttlMs).stopAtMs;
   return timeEstimate(bestMs - marginMs, typicalMs - marginMs, worstMs - marginMs);
 }
@@ -85,12 +78,13 @@ const SWARM_ELECTION_TIME = timeEstimate(
   RAFT_ELECTION_DURATION.worstMs + pollIntervalMs,
 );
 
-function timeEstimate(bestMs: number, typicalMs: number, worstMs: number): TimeEstimate {
+/** The time from the failure to a later event, in the best, typical and worst case. */
+function timeEstimate(bestMs: number, typicalMs: number, worstMs: number): DurationRange {
   return { bestMs, typicalMs, worstMs };
 }
 
 /** Estimates how long PostgreSQL is down, assuming that startup takes as long as a promotion. */
-function downtimeBetween(stop: TimeEstimate, back: TimeEstimate): DurationRange {
+function downtimeBetween(stop: DurationRange, back: DurationRange): DurationRange {
   return {
     bestMs: Math.max(0, back.bestMs - stop.bestMs) + PROMOTION_DURATION.bestMs,
     typicalMs: Math.max(0, back.typicalMs - stop.typicalMs) + PROMOTION_DURATION.typicalMs,

@@ -3,6 +3,7 @@
  * simulated instance managers that follow their assignments. Apart from role changes, the surviving
  * servers keep reporting the values that were last observed.
  */
+import { mapValues } from '../../base/objects';
 import { buildAssignment } from '../../reconcile/assignment';
 import { decide, type Decision } from '../../reconcile/decide';
 import { simulateStep } from '../../reconcile/plan/model';
@@ -77,25 +78,20 @@ function withLoss(situation: ClusterSnapshot, lost: FailureTargets): ClusterSnap
   const primary = state?.primary ?? '';
   const ttlMs = state?.contract?.ttlMs ?? record.spec.failover.ttlMs;
   const confirmed = state === null ? {} : getConfirmedLsns(buildClusterView(situation, state));
-  const reports = Object.entries(observation.reports).map(([server, { report, seenAtMs }]) => {
-    if (!lost.servers.includes(server)) {
-      return [
-        server,
-        {
+  const reports = mapValues(observation.reports, ({ report, seenAtMs }, server) =>
+    lost.servers.includes(server)
+      ? { report, seenAtMs: Math.min(seenAtMs, nowMs - REPORT_MAX_AGE_MS - 1) }
+      : {
           report: disconnectLostServers(withConfirmedWal(report, confirmed), primary, lost),
           seenAtMs,
         },
-      ];
-    }
-    const silentSinceMs = Math.min(seenAtMs, nowMs - REPORT_MAX_AGE_MS - 1);
-    return [server, { report, seenAtMs: silentSinceMs }];
-  });
+  );
   return {
     ...situation,
     observation: {
       ...observation,
       grants: [{ endsAtMs: nowMs + ttlMs }],
-      reports: Object.fromEntries(reports) as ClusterObservation['reports'],
+      reports,
       swarm: swarmWithout(situation, lost),
     },
   };
@@ -157,22 +153,18 @@ function afterDecision(before: ClusterSnapshot, { steps }: Decision): ClusterSna
 function advanceTime(situation: ClusterSnapshot): ClusterSnapshot {
   const { observation } = situation;
   const nowMs = situation.nowMs + TICK_MS;
-  const reports = Object.entries(observation.reports).map(([server, received]) => {
-    if (situation.nowMs - received.seenAtMs > REPORT_MAX_AGE_MS) return [server, received];
+  const reports = mapValues(observation.reports, (received) => {
+    if (situation.nowMs - received.seenAtMs > REPORT_MAX_AGE_MS) return received;
     const { promiseLeftMs } = received.report;
     const leftMs = promiseLeftMs === null ? null : Math.max(0, promiseLeftMs - TICK_MS);
-    return [server, { report: { ...received.report, promiseLeftMs: leftMs }, seenAtMs: nowMs }];
+    return { report: { ...received.report, promiseLeftMs: leftMs }, seenAtMs: nowMs };
   });
-  const { swarm } = observation;
+  const swarm = observation.swarm && { ...observation.swarm, seenAtMs: nowMs };
   return {
     ...situation,
     nowMs,
     now: new Date(Date.parse(situation.now) + TICK_MS).toISOString(),
-    observation: {
-      ...observation,
-      reports: Object.fromEntries(reports) as ClusterObservation['reports'],
-      swarm: swarm === null ? null : { ...swarm, seenAtMs: nowMs },
-    },
+    observation: { ...observation, reports, swarm },
   };
 }
 

@@ -2,10 +2,7 @@
  * Predicts the effect of losing nodes or servers by applying the operator's rules to the latest
  * observation. The surviving nodes and servers are assumed to remain in their current state.
  */
-import {
-  evaluateFailoverCandidates,
-  type CandidateEvaluation,
-} from '../../availability/failover/candidates';
+import { evaluateFailoverCandidates } from '../../availability/failover/candidates';
 import {
   describeSharedStorageDataLoss,
   estimateDowntime,
@@ -129,25 +126,15 @@ export function predictFailureImpact(
       'the overlay network is failing, so the other operators may be unable to reach the standbys';
     return { ...place, outcome: 'waits', because, ...NO_CHANGE, story: [], candidates: [] };
   }
+  const facts = { state, managers, obstacle, lost, stalled, fault: classifyFault(place) };
+  const unavailable = [...stalled, ...listPausedStandbys(view, end)];
   return {
     ...place,
     ...(isPrimaryLost || state.primary === null
-      ? predictFailover(simulation, end, {
-          state,
-          managers,
-          obstacle,
-          stalled: [...stalled, ...listPausedStandbys(view, end)],
-          fault: classifyFault(place),
-        })
-      : predictSurvivingPrimary(end, {
-          state,
-          obstacle,
-          lost,
-          stalled,
-          fault: classifyFault(place),
-        })),
+      ? predictFailover(simulation, end, { ...facts, stalled: unavailable })
+      : predictSurvivingPrimary(end, facts)),
     story: simulation?.decisions ?? [],
-    candidates: isPrimaryLost ? evaluateSurvivors(situation, state, named) : [],
+    candidates: isPrimaryLost ? evaluateSurvivors(view, named) : [],
   };
 }
 
@@ -180,7 +167,7 @@ const NO_CHANGE = { successor: null, outage: null, loss: null };
 function predictFailover(
   simulation: FailureSimulation | null,
   end: ClusterView | null,
-  { state, managers, obstacle, stalled, fault }: Omit<Survivor, 'lost'>,
+  { state, managers, obstacle, stalled, fault }: Circumstances,
 ): Verdict {
   if (simulation === null || end === null) {
     const remedy = managers.haveQuorum ? 'an operator starts' : 'quorum is restored';
@@ -232,13 +219,10 @@ function predictDataLoss({ sync }: ClusterState, view: ClusterView): PredictedDa
 
 /** Evaluates each surviving server as a failover candidate, assuming that the primary fails now. */
 function evaluateSurvivors(
-  situation: ClusterSnapshot,
-  state: ClusterState,
+  view: ClusterView,
   lost: FailureTargets,
 ): readonly CandidateEligibility[] {
-  const { eligible, rejected }: CandidateEvaluation = evaluateFailoverCandidates(
-    buildClusterView(situation, state),
-  );
+  const { eligible, rejected } = evaluateFailoverCandidates(view);
   return [
     ...eligible.map(({ server, receivedLsn, priority }) => ({
       server: server.name,
@@ -280,7 +264,7 @@ function describeBlockingSyncSet(
 
 // ── the primary survives ─────────────────────────────────────────────────────────────────────
 
-interface Survivor {
+interface Circumstances {
   readonly state: ClusterState;
   readonly managers: ManagerQuorum;
   /** Why no operator could act after the failure, or null if one could. */
@@ -292,7 +276,7 @@ interface Survivor {
 
 function predictSurvivingPrimary(
   end: ClusterView | null,
-  { state, obstacle, lost, stalled, fault }: Omit<Survivor, 'managers'>,
+  { state, obstacle, lost, stalled, fault }: Circumstances,
 ): Verdict {
   const primary = state.primary ?? '';
   if (end === null) return withoutOperator(state, obstacle ?? '', lost.servers);
