@@ -146,7 +146,7 @@ describe('a new image', () => {
     it('is accepted by the command only while its update is pending', async () => {
       for (const [situation, image] of [
         [sorted, 'pgswarm:new'],
-        [steady, undefined],
+        [steady, null],
       ] as const) {
         const swarm = await world(situation);
         const argv = ['upgrade', 'orders', '--accept-collation-change'];
