@@ -38,7 +38,14 @@ function isolatePrimary(world: World, channels: readonly Channel[] | null = null
 
 function declarePrimaryDead(world: World): void {
   const at = '2100-01-01T00:00:00.000Z';
-  const request = { to: 'pg2', at, by: 'test', acceptsLoss: true, primaryIsDead: true };
+  const request = {
+    to: 'pg2',
+    at,
+    by: 'test',
+    waitMs: 3_600_000,
+    acceptsLoss: true,
+    primaryIsDead: true,
+  };
   world.changeState((state) => ({ ...state, request }));
 }
 

@@ -12,7 +12,10 @@ import {
 } from '../../core/model/state';
 import { type BackupResult } from '../../core/model/types/backup';
 import { truncateStateRecord } from '../../core/reconcile/record-size';
-import { setDataLossRecords } from '../../core/reconcile/transitions/losses';
+import {
+  recordDataLossAssessment,
+  setDataLossRecords,
+} from '../../core/reconcile/transitions/losses';
 import { IDENTITY_FIELDS } from './identity-record';
 import { fromStoredNames, OMITTED, toStoredNames, VALUES, type NameTable } from './renaming';
 import { BACKUP_TASK, LOAD_TASK, SCRATCH_RESTORE_TASK } from './tasks';
@@ -38,6 +41,8 @@ export const STATE_FIELDS: NameTable = {
   [OMITTED]: STATE_DEFAULTS,
   predecessor: IDENTITY_FIELDS,
   initializingServer: 'initialising',
+  // The requests of earlier releases do not record how long they wait.
+  request: { [OMITTED]: { waitMs: 3_600_000 } },
   members: { delayed: 'late' },
   restart: { rollout: { primary: { [VALUES]: { switchover: 'relieved' } } } },
   lastBackup: BACKUP_RESULT,
@@ -58,7 +63,9 @@ export function decodeStateRecord(stored: unknown): ClusterState {
   const { imageEpoch, ...record } = decodeFields(stored);
   const image = imageEpoch === record.leaderEpoch ? record.image : null;
   const initial = createInitialClusterState(record.cluster, record.uid, record.leaderEpoch);
-  const state = withLossVerdict(withLeaseContract({ ...initial, ...record, image }));
+  const state = withLossAssessment(
+    withLossVerdict(withLeaseContract({ ...initial, ...record, image })),
+  );
   const { change, lastBackup } = state;
   return {
     ...state,
@@ -100,6 +107,13 @@ function withCause(change: RoleChange): RoleChange {
   const current = reason.replace(' has its turn: ', ' must restart: ');
   const isForRestart = kind === 'switchover' && cause !== 'unusable' && current !== reason;
   return isForRestart ? { ...change, cause: 'restart', reason: current } : change;
+}
+
+/** Versions before 0.3.0 recorded the new primary of a failover without assessing the data loss. */
+function withLossAssessment(state: ClusterState): ClusterState {
+  const { change } = state;
+  if (change?.phase !== 'promoting' || change.assessedTerm !== undefined) return state;
+  return recordDataLossAssessment(state, { proof: null, at: change.startedAt, subscriptions: [] });
 }
 
 const withCancelledFlag = (result: BackupResult): BackupResult =>

@@ -369,8 +369,8 @@ export interface PromotionRequest {
    * this.
    */
   readonly primaryIsDead: boolean;
-  /** How long the command waits for the promotion to start. Absent in requests of earlier releases. */
-  readonly waitMs?: number;
+  /** How long the command waits for the promotion to start. */
+  readonly waitMs: number;
 }
 
 export interface ClusterPause {
@@ -514,8 +514,7 @@ export interface RoleChange {
    */
   readonly isUnguarded?: true;
   /**
-   * The term for which data loss was assessed when the new primary was chosen. Absent in records
-   * written before 0.3.0.
+   * The term for which data loss was assessed when the new primary was chosen.
    */
   readonly assessedTerm?: number;
   /** The terms ended by earlier promotions that were still unfinished when this failover began. */

@@ -233,6 +233,7 @@ export class Progress {
       to: this.#survivors()[0]!.server,
       at: this.#decided!.situation.now,
       by: 'simulation',
+      waitMs: 3_600_000,
       acceptsLoss: flags.includes('--accept-data-loss'),
       primaryIsDead,
     };

@@ -132,6 +132,7 @@ const AFTER_FAILOVER: ClusterStatus = {
     to: 'pg2',
     at: '2026-01-01T11:59:50.000Z',
     by: 'ada',
+    waitMs: 3_600_000,
     acceptsLoss: true,
     primaryIsDead: false,
   },

@@ -1021,7 +1021,14 @@ describe('commands', () => {
     });
 
     it('withdraws a pending request when given the current primary', async () => {
-      const request = { to: 'pg2', at: '', by: 'ada', acceptsLoss: false, primaryIsDead: false };
+      const request = {
+        to: 'pg2',
+        at: '',
+        by: 'ada',
+        waitMs: 3_600_000,
+        acceptsLoss: false,
+        primaryIsDead: false,
+      };
       const ran = await type('promote orders pg1', withState(pair, { request }));
       expect([ran.code, ran.state.request]).to.deep.equal([0, null]);
       expect(ran.text).to.include('The request to promote pg2 has been withdrawn');

@@ -27,7 +27,14 @@ function forcing(changes: Partial<ClusterState>): ClusterView {
     { ...pair.state!, ...changes },
     { generation: 1, at, reason: 'lost', stopEvidence: 'exited', knownLsn: LSN },
   );
-  const request = { to: 'pg2', at, by: 'ada', acceptsLoss: true, primaryIsDead: true };
+  const request = {
+    to: 'pg2',
+    at,
+    by: 'ada',
+    waitMs: 3_600_000,
+    acceptsLoss: true,
+    primaryIsDead: true,
+  };
   const { currentAssignment } = pair.observation.reports['pg2']!.report;
   const failed = withReport(pair, 'pg1', { postgres: stoppedReport('in production') });
   const situation = withReport(failed, 'pg2', {

@@ -69,6 +69,7 @@ function formatDeadPrimaryCommand(view: ClusterView): string {
       by: '',
       acceptsLoss: false,
       primaryIsDead: true,
+      waitMs: 0,
     };
     const { eligible, rejected } = evaluateFailoverCandidates({
       ...view,

@@ -208,14 +208,7 @@ export const failoverRules: readonly Rule[] = [
         generation: view.generation,
         at: view.situation.now,
       };
-      // This failover may interrupt a promotion started by an earlier pgswarm version, which did
-      // not assess data loss. Record that assessment first.
-      const state = recordDataLossAssessment(view.state, {
-        proof: null,
-        at: request.at,
-        subscriptions: [],
-      });
-      return buildStateUpdateSteps(beginFailover(state, request), {
+      return buildStateUpdateSteps(beginFailover(view.state, request), {
         summary: 'start a failover and collect the WAL position of every server',
         message: `the primary ${view.state.primary ?? ''} is unavailable: ${loss.reason}; starting a failover`,
       });

@@ -25,7 +25,7 @@ import {
 import { isSilentOrDown } from '../../availability/restarts/gate';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { syncStateForNewPrimary } from '../../availability/replication/sync-candidates';
-import { recordDataLossAssessment } from '../transitions/losses';
+import { addAffectedSubscriptions } from '../transitions/losses';
 import { isPrimaryNodeDown } from '../../availability/failover/primary-failure';
 import { describeSyncSet } from '../../model/sync-sets';
 import {
@@ -196,13 +196,12 @@ export const promotionRules: readonly Rule[] = [
       const rest = isAnswered
         ? downtimeSuffix(result.writeGapMs)
         : `; commits are waiting for ${describeSyncSet(state.sync.wanted)}`;
-      // An earlier pgswarm version may have recorded the new primary without assessing data loss.
-      const assessed = recordDataLossAssessment(state, {
-        proof: null,
-        at: situation.now,
-        subscriptions: findSubscriptionsAtRisk(view, state.term - 1, [found.from, found.to]),
-      });
-      const next = finishRoleChange(assessed, change, result);
+      const term = state.term - 1;
+      const atRisk =
+        change.kind === 'failover'
+          ? findSubscriptionsAtRisk(view, term, [found.from, found.to])
+          : [];
+      const next = finishRoleChange(addAffectedSubscriptions(state, term, atRisk), change, result);
       const loss = next.lastChange?.loss === 'unknown' ? '; data loss unknown' : '';
       return buildStateUpdateSteps(next, {
         summary: `record that ${change.to ?? ''} is the primary`,

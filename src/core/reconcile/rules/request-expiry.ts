@@ -10,15 +10,13 @@ import { buildStateUpdateSteps, rule, type Rule } from './rule';
 
 /** Lets a command that is still running time out first, because it reports the obstacle. */
 const WITHDRAWAL_GRACE_MS = 10_000;
-/** Applies to the requests of earlier releases, which do not record how long they wait. */
-const UNKNOWN_WAIT_MS = 3_600_000;
 const BECAUSE = 'it did not start in time';
 
 /** The request's own timestamp is not used, because the clock of the user's machine may be wrong. */
 function findExpiredRequest({ state, situation, nowMs }: ClusterView): Operation | null {
   if (state.request === null) return null;
   const ageMs = nowMs - (situation.observation.requestSinceMs ?? nowMs);
-  if (ageMs <= (state.request.waitMs ?? UNKNOWN_WAIT_MS) + WITHDRAWAL_GRACE_MS) return null;
+  if (ageMs <= state.request.waitMs + WITHDRAWAL_GRACE_MS) return null;
   return (
     listRecordedOperations(state).find(
       ({ request, stage }) => request === 'promote' && stage === 'queued',

@@ -45,7 +45,6 @@ export function recordDataLossAssessment(
   const { change, synchronousTerms } = state;
   if (change?.kind !== 'failover') return state;
   const term = state.term - 1;
-  if (change.assessedTerm === term) return addAffectedSubscriptions(state, term, subscriptions);
   const next = {
     ...state,
     change: advanceRoleChange(change, 'assessLoss', { ...change, assessedTerm: term }),
@@ -64,7 +63,7 @@ export function recordDataLossAssessment(
   );
 }
 
-function addAffectedSubscriptions(
+export function addAffectedSubscriptions(
   state: ClusterState,
   term: number,
   oids: readonly number[],

@@ -218,6 +218,14 @@ describe('the data loss of a failover', () => {
     expect(lines(state)).to.match(/^data from a manual promotion lost .*2 transactions.*\nRunbook/);
   });
 
+  it('is unknown if an earlier release began a promotion without assessing it', () => {
+    const assessed = { ...promoting(electing(pair.state!), 'pg2', null), image: null };
+    const { assessedTerm: _, ...change } = assessed.change!;
+    expect(assessed.losses).to.have.length(1);
+    expect(decodeStateRecord({ ...assessed, change, losses: [] })).to.deep.equal(assessed);
+    expect(decodeStateRecord(assessed)).to.deep.equal(assessed);
+  });
+
   it('is unknown or measured in a record of an earlier release', () => {
     const state = failedOver(null);
     const lastChange = {
@@ -254,7 +262,14 @@ describe('the proof that a promotion loses nothing', () => {
   it('is synchronous replication, if it covers all commits and was not overridden', () => {
     const set = { number: 1, names: ['pg2'] };
     const sync = { wanted: set, guaranteed: set, barrier: null };
-    const request = { to: 'pg2', at, by: 'ada', acceptsLoss: true, primaryIsDead: true };
+    const request = {
+      to: 'pg2',
+      at,
+      by: 'ada',
+      waitMs: 3_600_000,
+      acceptsLoss: true,
+      primaryIsDead: true,
+    };
     expect(proof(pair, { sync })).to.equal('synchronous');
     expect(proof(pair)).to.equal(null);
     expect(proof(pair, { sync, request })).to.equal(null);

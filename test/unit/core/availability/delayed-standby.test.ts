@@ -89,7 +89,7 @@ const unstreamed = (situation: ClusterSnapshot): ClusterSnapshot =>
   withPrimary(situation, ({ server }) => server !== 'pg3');
 const asked = (situation: ClusterSnapshot, primaryIsDead: boolean): ClusterSnapshot =>
   withState(withReport(situation, 'pg1', null), {
-    request: { to: 'pg3', at: '', by: 'ann', acceptsLoss: true, primaryIsDead },
+    request: { to: 'pg3', at: '', by: 'ann', waitMs: 3_600_000, acceptsLoss: true, primaryIsDead },
   });
 
 const KINDS: readonly { readonly name: string; readonly late: DelayedStandbySpec }[] = [

@@ -171,6 +171,7 @@ const request = (changes: Partial<PromotionRequest> = {}): PromotionRequest => (
   to: 'pg2',
   at: '',
   by: 'ada',
+  waitMs: 3_600_000,
   acceptsLoss: false,
   primaryIsDead: false,
   ...changes,
@@ -1082,7 +1083,14 @@ describe('failover', () => {
   });
 
   describe('whose promotion is forced', () => {
-    const request = { to: 'pg2', at: trio.now, by: 'ada', acceptsLoss: true, primaryIsDead: true };
+    const request = {
+      to: 'pg2',
+      at: trio.now,
+      by: 'ada',
+      waitMs: 3_600_000,
+      acceptsLoss: true,
+      primaryIsDead: true,
+    };
     const forced = withState(answered, { request });
 
     it('names its problem instead of the same command if it cannot start', () => {
@@ -1136,6 +1144,7 @@ describe('failover', () => {
       to: 'pg2',
       at: stopped.now,
       by: 'ada',
+      waitMs: 3_600_000,
       acceptsLoss: true,
       primaryIsDead: true,
     };

@@ -83,7 +83,14 @@ describe('changes that a subscriber has lost', () => {
     const guaranteed = { number: 1, mode: 'any', names: ['pg2'] } as const;
     const sync = { wanted: guaranteed, guaranteed, barrier: null };
     const request = {
-      ...{ to: 'pg2', at: AT, by: 'ann', acceptsLoss: true, primaryIsDead: false },
+      ...{
+        to: 'pg2',
+        at: AT,
+        by: 'ann',
+        waitMs: 3_600_000,
+        acceptsLoss: true,
+        primaryIsDead: false,
+      },
     };
     const failover = {
       generation: 1,

@@ -133,7 +133,14 @@ describe('logical subscribers', () => {
     expect(lost(['pgswarm_pg3'])).to.deep.equal(['pg3']);
     expect(lost([])).to.deep.equal([]);
     const accepted = withState(withReport(subscribed, 'pg1', { subscribersAwait: [] }), {
-      request: { to: 'pg2', at: '', by: '', acceptsLoss: true, primaryIsDead: false },
+      request: {
+        to: 'pg2',
+        at: '',
+        by: '',
+        waitMs: 3_600_000,
+        acceptsLoss: true,
+        primaryIsDead: false,
+      },
     });
     expect(
       evaluateFailoverCandidates(viewIn(accepted)).eligible.map(({ server }) => server.name),

@@ -124,6 +124,7 @@ describe('a primary with data that is not replicated', () => {
       to: 'pg2',
       at: pair.now,
       by: 'ada',
+      waitMs: 3_600_000,
       acceptsLoss: false,
       primaryIsDead: false,
     };

@@ -303,6 +303,7 @@ describe('a server with damaged pages', () => {
       to: 'pg2',
       at: declared.now,
       by: 'ann',
+      waitMs: 3_600_000,
       acceptsLoss: false,
       primaryIsDead: false,
     };

@@ -532,6 +532,7 @@ describe('configuration', () => {
       to: 'pg2',
       at: pair.now,
       by: 'grace',
+      waitMs: 3_600_000,
       acceptsLoss: false,
       primaryIsDead: false,
     };

@@ -85,7 +85,14 @@ const OUTAGES = {
 const promote = (world: ClusterSnapshot) =>
   calm(
     withState(aMinuteLater(world), {
-      request: { to: 'pg2', at: world.now, by: 'ann', acceptsLoss: false, primaryIsDead: false },
+      request: {
+        to: 'pg2',
+        at: world.now,
+        by: 'ann',
+        waitMs: 3_600_000,
+        acceptsLoss: false,
+        primaryIsDead: false,
+      },
     }),
   );
 

@@ -99,6 +99,7 @@ describe('a switchover that is aborted after the primary was stopped', () => {
       to: 'pg2',
       at: pair.now,
       by: 'ada',
+      waitMs: 3_600_000,
       acceptsLoss: false,
       primaryIsDead: false,
     };

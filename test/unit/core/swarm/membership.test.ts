@@ -76,7 +76,14 @@ describe('an edit that changes several things', () => {
   });
 
   it('removes a server that was promoted manually', () => {
-    const request = { to: 'pg2', at: '', by: 'ann', acceptsLoss: false, primaryIsDead: false };
+    const request = {
+      to: 'pg2',
+      at: '',
+      by: 'ann',
+      waitMs: 3_600_000,
+      acceptsLoss: false,
+      primaryIsDead: false,
+    };
     const promoted = settle(
       withState(running({ servers: [pg1, pg2, pg3] }), { request }),
     ).situation;
