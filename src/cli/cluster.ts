@@ -66,13 +66,10 @@ export async function readSpec(store: Store, cluster: string): Promise<StoredRec
  * Reads the state record, which may have been written by a different pgswarm version. Returns null
  * until an operator has created the record.
  */
-export async function readState(
+export const readState = (
   store: Store,
   cluster: string,
-): Promise<StoredRecord<ClusterState> | null> {
-  const record = await store.read<ClusterState>(stateRecordName(cluster));
-  return record;
-}
+): Promise<StoredRecord<ClusterState> | null> => store.read(stateRecordName(cluster));
 
 /** Reads the spec with all of the cluster's members, including those that are being removed. */
 export async function readActiveSpec(store: Store, cluster: string): Promise<Spec> {
@@ -132,10 +129,8 @@ export async function loadClusterWithSpec(
   return { situation, view, status, operatorError, isLeaderChanging };
 }
 
-interface OperatorQueryResult {
+interface OperatorQueryResult extends Pick<LoadedCluster, 'operatorError' | 'isLeaderChanging'> {
   readonly answer: ClusterStatusResponse | null;
-  readonly operatorError: string | null;
-  readonly isLeaderChanging?: boolean;
 }
 
 /**

@@ -16,10 +16,8 @@ export interface CompletionCandidate {
   readonly description: string;
 }
 
-export type ShellCompletionResult =
-  | { readonly kind: 'candidates'; readonly candidates: readonly CompletionCandidate[] }
-  /** Use the shell's own file name completion. */
-  | { readonly kind: 'files' };
+/** `files` selects the shell's own file name completion. */
+export type ShellCompletionResult = readonly CompletionCandidate[] | 'files';
 
 /**
  * Returns the completions for the last element of `words`, which holds the arguments after the
@@ -32,9 +30,7 @@ export async function completeCommandLine(
 ): Promise<ShellCompletionResult> {
   const current = words.at(-1) ?? '';
   const found = await findCandidates(program, words.slice(0, -1), current, names);
-  if (found === 'files') return { kind: 'files' };
-  const candidates = found.filter(({ text }) => text.startsWith(current));
-  return { kind: 'candidates', candidates };
+  return found === 'files' ? found : found.filter(({ text }) => text.startsWith(current));
 }
 
 async function findCandidates(
@@ -42,7 +38,7 @@ async function findCandidates(
   before: readonly string[],
   current: string,
   names: CompletionNameProvider,
-): Promise<readonly CompletionCandidate[] | 'files'> {
+): Promise<ShellCompletionResult> {
   const [name, ...rest] = before;
   if (name === undefined) return program.commands.flatMap(asCandidate);
   const command = program.commands.find((each) => each.name() === name);
@@ -94,7 +90,7 @@ async function optionValues(
   [cluster = '']: readonly string[],
   current: string,
   names: CompletionNameProvider,
-): Promise<readonly CompletionCandidate[] | 'files'> {
+): Promise<ShellCompletionResult> {
   if (option.argChoices !== undefined) return toCandidates(option.argChoices);
   if (option.flags.includes('<FILE>')) return 'files';
   if (option.flags.includes('<SERVER>')) return toCandidates(await names.servers(cluster));
@@ -125,9 +121,9 @@ export type Shell = 'bash' | 'zsh' | 'fish';
  * followed by a tab and a description.
  */
 export const formatCompletion = (completion: ShellCompletionResult): string =>
-  completion.kind === 'files'
+  completion === 'files'
     ? ':files'
-    : completion.candidates
+    : completion
         .map(({ text, description }) => (description === '' ? text : `${text}\t${description}`))
         .join('\n');
 

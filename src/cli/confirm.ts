@@ -5,25 +5,32 @@ import { createCommandError } from './exit';
 import { type CliPorts } from './ports';
 import { wrapText } from './text/output';
 
-interface Confirmation {
-  readonly warning: string;
-  readonly expectedInput: string;
-}
-
 /**
  * Prompts the user to type `expectedInput`, and throws if the input does not match. If there is no
  * terminal, the user must pass `--yes` instead.
  */
 export async function requireConfirmation(
   ports: CliPorts,
-  confirmation: Confirmation,
+  warning: string,
+  expectedInput: string,
+  yes = false,
 ): Promise<void> {
-  if (!(await ask(ports, confirmation))) {
-    throw createCommandError(
-      'NotConfirmed',
-      'Cannot ask for confirmation without a terminal. Use --yes to confirm.',
-    );
-  }
+  if (yes || (await ask(ports, warning, expectedInput))) return;
+  throw createCommandError(
+    'NotConfirmed',
+    'Cannot ask for confirmation without a terminal. Use --yes to confirm.',
+  );
+}
+
+/** Like `requireConfirmation`, but shows the warning even with `--yes`. */
+export async function confirmOrWarn(
+  ports: CliPorts,
+  warning: string,
+  expectedInput: string,
+  yes = false,
+): Promise<void> {
+  if (yes) ports.output.note(warning);
+  else await requireConfirmation(ports, warning, expectedInput);
 }
 
 /**
@@ -40,14 +47,11 @@ export async function confirmSwitchover(
     .join('\n');
   if (warning === '') return;
   if (yes === true) ports.output.note(warning);
-  else await ask(ports, { warning, expectedInput: target });
+  else await ask(ports, warning, target);
 }
 
 /** Returns false if there is no terminal. */
-async function ask(
-  { output }: CliPorts,
-  { warning, expectedInput }: Confirmation,
-): Promise<boolean> {
+async function ask({ output }: CliPorts, warning: string, expectedInput: string): Promise<boolean> {
   output.note(warning);
   const answer = await output.prompt(`Type ${expectedInput} to continue: `);
   if (answer !== null && answer.trim() !== expectedInput) {

@@ -5,6 +5,10 @@ import { formatFindings, type ValidationFinding } from '../core/model/spec/findi
 import { type Spec } from '../core/model/spec/spec';
 import { readDocument, readStandardInput, validateDocument } from '../adapters/files/documents';
 import { type CliOutput } from './text/output';
+import { listExistingClusters, readFormerDefaults } from '../operator/accept-spec';
+import { NO_CLUSTER_LABEL_VALUE } from '../core/base/names';
+import { type CliPorts } from './ports';
+import { type ObservedSwarm } from '../core/model/observation';
 
 export interface FileValidationResult {
   /** The path as given on the command line. */
@@ -13,6 +17,20 @@ export interface FileValidationResult {
   readonly spec: Spec | null;
   readonly document: unknown;
   readonly findings: readonly ValidationFinding[];
+}
+
+/** Reads the existing clusters and the Swarm objects that a cluster file is checked against. */
+export async function readValidationInputs({ connect }: CliPorts): Promise<{
+  readonly others: readonly ExistingCluster[];
+  readonly context: ObservedSwarm & Required<Pick<ValidationContext, 'formerDefaults'>>;
+}> {
+  const access = connect();
+  const [others, swarm, formerDefaults] = await Promise.all([
+    listExistingClusters(access.store),
+    access.observe(NO_CLUSTER_LABEL_VALUE),
+    readFormerDefaults(access.store),
+  ]);
+  return { others, context: { ...swarm, formerDefaults } };
 }
 
 /** Reads and validates a cluster file. If the path is `-`, reads from standard input. */

@@ -54,10 +54,10 @@ export interface SwarmConnection {
   /** Returns a service's log as a multiplexed Docker stream (see `adapters/frames.ts`). */
   serviceLog(service: string, options: LogOptions): Promise<NodeJS.ReadableStream>;
   /**
-   * Returns the Docker queries for a support bundle. They cover the daemon and the cluster's
-   * services.
+   * Returns the Docker queries for a support bundle, by name. They cover the daemon and the
+   * cluster's services.
    */
-  facts(cluster: string): Promise<readonly SupportBundleQuery[]>;
+  facts(cluster: string): Readonly<Record<string, () => Promise<unknown>>>;
   /** Inspects the whole Swarm, including its nodes and unrelated services. */
   collectDiagnostics(): Promise<SwarmDiagnostics>;
   /** Lists all services and their tasks. */
@@ -77,11 +77,6 @@ export interface SwarmConnection {
 export type DirectReport = { readonly service: string } & (
   { readonly report: Omit<Report, 'sequence'> } | { readonly problem: string }
 );
-
-export interface SupportBundleQuery {
-  readonly name: string;
-  readonly collect: () => Promise<unknown>;
-}
 
 export interface LogOptions {
   readonly isFollowed: boolean;

@@ -28,13 +28,15 @@ import { addVerboseOption, hasVerboseOption } from './verbose';
 import { createResolveCommand } from './resolve-command';
 import { type ActionFactory } from './action';
 
-/** Builds the command-line parser. The callback receives the exit code of the command that ran. */
+/** Builds the command-line parser. The callback receives the exit code, if the command returns one. */
 export function buildProgram(basePorts: CliPorts, setExitCode: (code: ExitCode) => void): Command {
   const ports: CliPorts = { ...basePorts, isVerbose: () => hasVerboseOption(program) };
   const run: ActionFactory =
     (load) =>
-    async (...parsed: unknown[]) =>
-      setExitCode(await load()(ports, ...(parsed as never[])));
+    async (...parsed: unknown[]) => {
+      const code = await load()(ports, ...(parsed as never[]));
+      if (typeof code === 'number') setExitCode(code);
+    };
   const program = new Command('pgswarm')
     .description(
       'PostgreSQL high availability on Docker Swarm. Declare the servers and the primary of each cluster in a YAML file.',

@@ -6,13 +6,13 @@ import { type ExistingCluster } from '../core/model/spec/existing-clusters';
 import { isSameSpec } from '../core/model/spec/compare';
 import { listSpecChangeImpacts } from '../core/reconcile/cluster-file/change-impacts';
 import { hasErrors, type ValidationFinding } from '../core/model/spec/findings';
-import { NO_CLUSTER_LABEL_VALUE, specRecordName } from '../core/base/names';
+import { specRecordName } from '../core/base/names';
 import { type Spec, type SpecRecord } from '../core/model/spec/spec';
-import { listExistingClusters, readFormerDefaults, withDataVersion } from '../operator/accept-spec';
+import { withDataVersion } from '../operator/accept-spec';
 import { loadCluster } from './cluster';
-import { validateClusterFile, printFindings } from './documents';
+import { validateClusterFile, printFindings, readValidationInputs } from './documents';
 import { retryDuringElection } from './election';
-import { wrapText, type TextStyler } from './text/output';
+import { wrapText, type CliOutput } from './text/output';
 import { type CliPorts } from './ports';
 import { listSpecChanges, type SpecChange } from './text/spec-changes';
 import { type ObservedNode } from '../core/model/observation';
@@ -40,23 +40,16 @@ export async function buildSpecProposal(
   ports: CliPorts,
   file: string,
 ): Promise<SpecProposal | null> {
-  const access = ports.connect();
-  const { store } = access;
-  const [others, swarm, formerDefaults] = await retryDuringElection(ports, () =>
-    Promise.all([
-      listExistingClusters(store),
-      access.observe(NO_CLUSTER_LABEL_VALUE),
-      readFormerDefaults(store),
-    ]),
-  );
-  const checked = validateClusterFile(file, others, { ...swarm, formerDefaults });
+  const { store } = ports.connect();
+  const { others, context } = await retryDuringElection(ports, () => readValidationInputs(ports));
+  const checked = validateClusterFile(file, others, context);
   printFindings(ports.output, checked);
   const { spec, document, findings } = checked;
   if (spec === null || hasErrors(findings)) return null;
   const present = await retryDuringElection(ports, () =>
     store.read<SpecRecord>(specRecordName(spec.cluster)),
   );
-  const { nodes } = swarm;
+  const { nodes, networks, formerDefaults } = context;
   const declared = {
     ...buildSpecRecord(spec, document, ports),
     formerDefaults: formerDefaults.get(spec.cluster) ?? [],
@@ -72,7 +65,7 @@ export async function buildSpecProposal(
   const proposed = await retryDuringElection(ports, () => withDataVersion(store, declared, record));
   const proposal = { ...compare(record, proposed), nodes };
   if (proposal.outcome !== 'changed') return proposal;
-  const lockouts = await forecastLockouts(ports, record.spec, proposed.spec, swarm.networks);
+  const lockouts = await forecastLockouts(ports, record.spec, proposed.spec, networks);
   const consequences = [...staleFileWarnings(file, record), ...proposal.consequences, ...lockouts];
   return { ...proposal, consequences };
 }
@@ -133,42 +126,29 @@ function compare(present: SpecRecord | null, proposed: SpecRecord): Omit<SpecPro
   const { generation: before, deletion, spec } = present;
   const changes = listSpecChanges(spec, proposed.spec);
   if (isSameSpec(spec, proposed.spec)) {
-    return {
-      outcome: 'unchanged',
-      before,
-      present: spec,
-      changes,
-      consequences: [],
-      record: { ...present, document: proposed.document },
-    };
+    const record = { ...present, document: proposed.document };
+    return { outcome: 'unchanged', before, present: spec, changes, consequences: [], record };
   }
   const record = { ...proposed, generation: before + 1, deletion };
   const consequences = listSpecChangeImpacts(spec, proposed.spec);
   return { outcome: 'changed', before, present: spec, changes, consequences, record };
 }
 
-/** Formats one line per changed field, for example `~ spec.primary  pg1 → pg2`. */
-export function formatSpecChanges(
-  changes: readonly SpecChange[],
-  paint: TextStyler,
-): readonly string[] {
+/** Prints one line per changed field, for example `~ spec.primary  pg1 → pg2`, and the consequences. */
+export function printSpecChanges(
+  { print, paint }: CliOutput,
+  { changes, consequences }: SpecProposal,
+): void {
   const width = Math.max(0, ...changes.map(({ path }) => path.length));
-  return changes.map(({ path, from, to, effect }) => {
+  for (const { path, from, to, effect } of changes) {
     const name = path.padEnd(width);
     const how = effect === undefined ? '' : `  (${effect})`;
-    if (from === null) return `  ${paint('good', '+')} ${name}  ${to ?? ''}${how}`;
-    if (to === null) return `  ${paint('bad', '-')} ${name}  ${from}${how}`;
-    return `  ${paint('warn', '~')} ${name}  ${from} → ${to}${how}`;
-  });
-}
-
-/** Formats the consequences of a change, if there are any, preceded by a blank line. */
-export function formatSpecChangeImpacts(
-  consequences: readonly string[],
-  paint: TextStyler,
-): readonly string[] {
-  const lines = consequences.map(
-    (text) => `  ${wrapText(`${paint('warn', 'warning:')} ${text}`, 4).trimStart()}`,
-  );
-  return lines.length === 0 ? [] : ['', ...lines];
+    if (from === null) print(`  ${paint('good', '+')} ${name}  ${to ?? ''}${how}`);
+    else if (to === null) print(`  ${paint('bad', '-')} ${name}  ${from}${how}`);
+    else print(`  ${paint('warn', '~')} ${name}  ${from} → ${to}${how}`);
+  }
+  if (consequences.length > 0) print('');
+  for (const text of consequences) {
+    print(`  ${wrapText(`${paint('warn', 'warning:')} ${text}`, 4).trimStart()}`);
+  }
 }

@@ -19,6 +19,12 @@ export function requireServer({ cluster, servers }: Spec, name: string): ServerS
   throw createCommandError('UnknownServer', sentence);
 }
 
+export function assertNotFenced({ cluster, fenced }: ClusterState, server: string): void {
+  if (!fenced.includes(server)) return;
+  const sentence = `${server} is fenced. Unfence it first: pgswarm unfence ${cluster} ${server}`;
+  throw createCommandError('Fenced', sentence);
+}
+
 /** Explains why commits would block without this standby, or returns null if they would not. */
 export function explainBlockedCommits(
   state: ClusterState,

@@ -16,7 +16,7 @@ import {
 } from '../core/reconcile/request-outcome';
 import { recordTaskCancellation, recordTaskRequest } from '../core/reconcile/transitions/tasks';
 import { type LoadedCluster } from './cluster';
-import { createCommandError, EXIT_SUCCESS, type ExitCode } from './exit';
+import { createCommandError } from './exit';
 import { type CliPorts } from './ports';
 import { assertHasPrimary, submitRequest } from './submit-request';
 import { describeDiscardedRequest, waitForRequest } from './wait';
@@ -90,13 +90,14 @@ export function requireTaskResult<Kind extends TaskKind>(
   throw createCommandError(reason, `${text} ${cause}`);
 }
 
-/** Prints `confirmation` if there was a task to cancel. */
-export async function cancelTask(
-  ports: CliPorts,
-  cluster: string,
-  kind: TaskKind,
-  confirmation: string,
-): Promise<ExitCode> {
+const describeCancellation = (cluster: string): Readonly<Record<TaskKind, string>> => ({
+  backup: 'Backup cancelled. Its partial files will be removed.',
+  load: `The load is being cancelled. Unless it was already complete, no database is changed. See: pgswarm events ${cluster}`,
+  drill: 'Restore drill cancelled. The temporary copy will be deleted.',
+  preview: 'Preview ended. The temporary copy will be deleted.',
+});
+
+export async function cancelTask(ports: CliPorts, cluster: string, kind: TaskKind): Promise<void> {
   const { command, noun } = TASK_KINDS[kind];
   const request = { by: ports.user, at: ports.now().toISOString() };
   const { before, after } = await submitRequest(ports, cluster, {
@@ -104,6 +105,6 @@ export async function cancelTask(
     message: `${ports.user} cancelled the ${noun}`,
     grant: (state) => recordTaskCancellation(state, kind, request),
   });
+  const confirmation = describeCancellation(cluster)[kind];
   ports.output.print(before === after ? `No ${noun} is in progress.` : confirmation);
-  return EXIT_SUCCESS;
 }

@@ -15,7 +15,7 @@ import { type RequestStates } from '../core/reconcile/request-outcome';
 import { type ClusterState } from '../core/model/state';
 import { isExpectedDuringImport } from '../core/migration/import/status';
 import { loadCluster, type LoadedCluster } from './cluster';
-import { EXIT_SUCCESS, createCommandError, type ExitCode } from './exit';
+import { createCommandError } from './exit';
 import { type CliPorts } from './ports';
 import { formatRuleIdSuffix } from './verbose';
 import { createProgressPrinter } from './text/progress';
@@ -43,7 +43,7 @@ export interface ClusterWaitOptions {
   readonly describeProgress?: (known: LoadedCluster) => string | undefined;
   readonly isReached: (known: LoadedCluster) => boolean;
   /** Returns a problem that will not resolve without intervention, or null to keep waiting. */
-  readonly refused: (known: LoadedCluster) => BlockingProblem | null;
+  readonly refused?: (known: LoadedCluster) => BlockingProblem | null;
 }
 
 export type BlockingProblem = Pick<Condition, 'reason' | 'message'>;
@@ -73,7 +73,7 @@ export async function waitForCluster(
     const progress = poll.known === null ? undefined : goal.describeProgress?.(poll.known);
     const sentence = progress ?? poll.sentence;
     if (progress !== undefined || poll.known?.status.decision.rule !== 'steady') show(sentence);
-    const refused = poll.known === null ? null : goal.refused(poll.known);
+    const refused = poll.known === null ? null : (goal.refused?.(poll.known) ?? null);
     if (refused !== null) {
       throw createCommandError(refused.reason, `${goal.cluster}: ${refused.message}`);
     }
@@ -93,6 +93,15 @@ const isCopying = (known: LoadedCluster | null): boolean =>
   known?.view.servers.some(({ report }) => report?.problem === null && report.busy !== null) ===
   true;
 
+/** Like `waitForCluster`, for an operation that continues after a timeout or Ctrl-C. */
+export const waitForOperation = (
+  ports: CliPorts,
+  goal: ClusterWaitOptions,
+): Promise<LoadedCluster> =>
+  waitForCluster(ports, goal).catch((error: unknown) => {
+    throw addOperationInProgressHint(error, goal.cluster);
+  });
+
 export interface RequestWaitOptions extends ClusterWaitOptions {
   /** The state that the command wrote. */
   readonly submitted: ClusterState;
@@ -101,28 +110,22 @@ export interface RequestWaitOptions extends ClusterWaitOptions {
 }
 
 /**
- * Like `waitForCluster`, but also returns the states from which the outcome of a request can be
- * determined. The goal is to see the request leave the state record, unless `isReached` is given.
+ * Like `waitForOperation`, but also returns the states from which the outcome of a request can be
+ * determined.
  */
 export async function waitForRequest(
   ports: CliPorts,
-  goal: Omit<RequestWaitOptions, 'isReached' | 'refused'> & Partial<RequestWaitOptions>,
+  goal: RequestWaitOptions,
 ): Promise<LoadedCluster & RequestStates> {
   let pending = goal.submitted;
-  try {
-    const known = await waitForCluster(ports, {
-      refused: () => null,
-      ...goal,
-      isReached: (loaded) => {
-        const isPending = goal.isPending(loaded.view.state);
-        if (isPending) pending = loaded.view.state;
-        return goal.isReached?.(loaded) ?? !isPending;
-      },
-    });
-    return { ...known, pending, current: known.view.state };
-  } catch (error) {
-    throw addOperationInProgressHint(error, goal.cluster);
-  }
+  const known = await waitForOperation(ports, {
+    ...goal,
+    isReached: (loaded) => {
+      if (goal.isPending(loaded.view.state)) pending = loaded.view.state;
+      return goal.isReached(loaded);
+    },
+  });
+  return { ...known, pending, current: known.view.state };
 }
 
 /** Explains why a request that has left the state record has no result. */
@@ -187,55 +190,48 @@ export interface ReadinessWaitOptions extends Pick<ClusterWaitOptions, 'waitsFor
  * Waits until the cluster is ready. Throws on timeout or if a problem prevents the cluster from
  * becoming ready.
  */
-export async function waitUntilReady(
-  ports: CliPorts,
-  wait: ReadinessWaitOptions,
-): Promise<ExitCode> {
-  const { cluster, generation, seconds, hasNewSettings, waitsForCopies = false } = wait;
+export async function waitUntilReady(ports: CliPorts, wait: ReadinessWaitOptions): Promise<void> {
+  const { cluster, generation, hasNewSettings } = wait;
   const afterGracePeriod = createGracePeriodFilter(ports);
   const isStable = createStabilityCheck(ports, hasNewSettings ? SETTINGS_PROPAGATION_MS : 0);
   const findMissing = ({ view, status }: LoadedCluster): MissingProtection | null =>
     wait.isNew && startsEmpty(view) && isReady(status, generation)
       ? findMissingProtection(view)
       : null;
-  try {
-    const { status } = await waitForCluster(ports, {
-      cluster,
-      seconds,
-      waitsForCopies,
-      goalDescription: `${cluster} to become ready`,
-      describeProgress: (known) => findMissing(known)?.message,
-      isReached: (known) =>
-        isStable(isReady(withoutCutoverWait(known.status), generation)) &&
-        findMissing(known) === null,
-      refused: (known) => {
-        const [{ status }, missing] = [known, findMissing(known)];
-        if (missing?.hasFailed === true) {
-          return { reason: 'BackupFailed', message: missing.message };
-        }
-        const blocking = findBlockingCondition(status);
-        // After an edit, the refusal may still be that of the previous file.
-        if (blocking?.reason === 'RestoreRefused' && generation === 1) return blocking;
-        const problem = afterGracePeriod(blocking, getServerState(status, status.declaredPrimary));
-        if (problem?.reason !== 'PrimaryDiverged') return problem;
-        const message = `the file has been applied, and its other changes take effect, but ${problem.message}`;
-        return { ...problem, message };
-      },
-    });
-    for (const line of [...formatImport(status), ...formatMajorUpgrade(status)]) {
-      ports.output.print(line);
-    }
-    for (const { reason, message } of status.warnings) {
-      if (reason === 'CopyHeld' || reason === 'SubscriptionDisabled') {
-        ports.output.note(`warning: ${message}`);
+  const { status } = await waitForOperation(ports, {
+    ...wait,
+    goalDescription: `${cluster} to become ready`,
+    describeProgress: (known) => findMissing(known)?.message,
+    isReached: (known) =>
+      isStable(isReady(withoutCutoverWait(known.status), generation)) &&
+      findMissing(known) === null,
+    refused: (known) => {
+      const [{ status }, missing] = [known, findMissing(known)];
+      if (missing?.hasFailed === true) {
+        return { reason: 'BackupFailed', message: missing.message };
       }
-    }
-    if (!status.conditions.some(isAwaitingCutover)) return printReady(ports, status);
-    ports.output.print(`${cluster} follows its source. To switch, run: pgswarm cutover ${cluster}`);
-    return EXIT_SUCCESS;
-  } catch (error) {
-    throw addOperationInProgressHint(error, cluster);
+      const blocking = findBlockingCondition(status);
+      // After an edit, the refusal may still be that of the previous file.
+      if (blocking?.reason === 'RestoreRefused' && generation === 1) return blocking;
+      const problem = afterGracePeriod(blocking, getServerState(status, status.declaredPrimary));
+      if (problem?.reason !== 'PrimaryDiverged') return problem;
+      const message = `the file has been applied, and its other changes take effect, but ${problem.message}`;
+      return { ...problem, message };
+    },
+  });
+  for (const line of [...formatImport(status), ...formatMajorUpgrade(status)]) {
+    ports.output.print(line);
   }
+  for (const { reason, message } of status.warnings) {
+    if (reason === 'CopyHeld' || reason === 'SubscriptionDisabled') {
+      ports.output.note(`warning: ${message}`);
+    }
+  }
+  ports.output.print(
+    status.conditions.some(isAwaitingCutover)
+      ? `${cluster} follows its source. To switch, run: pgswarm cutover ${cluster}`
+      : describeReady(ports, status),
+  );
 }
 
 /** The first backup of imported, restored or adopted data can take hours. */
@@ -250,15 +246,14 @@ export function addOperationInProgressHint(error: unknown, cluster: string): unk
   return createCommandError(error.code, sentence);
 }
 
-function printReady({ output }: CliPorts, { cluster, primary, servers }: ClusterStatus): ExitCode {
+function describeReady({ output }: CliPorts, { cluster, primary, servers }: ClusterStatus): string {
   const count = servers.length - 1;
   // On shared storage, standbys do not run PostgreSQL, so describe them as "ready to take over"
   // instead of "streaming".
   const idle = servers.find(({ state }) => state === 'ready to take over');
   const standbys = `${formatCount(count, 'standby')} ${idle?.state ?? 'streaming'}`;
   const others = count === 0 ? '' : `, ${standbys}`;
-  output.print(`${cluster} is ${output.paint('good', 'ready')}: primary ${primary ?? ''}${others}`);
-  return EXIT_SUCCESS;
+  return `${cluster} is ${output.paint('good', 'ready')}: primary ${primary ?? ''}${others}`;
 }
 
 const isAwaitingCutover = ({ reason }: Condition): boolean => reason === 'AwaitingCutover';
@@ -294,7 +289,10 @@ const isCreatingDatabases = ({ conditions }: ClusterStatus): boolean =>
 const SETTINGS_PROPAGATION_MS = 4000;
 
 /** Returns a function that checks whether its argument has been true continuously for `ms`. */
-function createStabilityCheck({ clock }: CliPorts, ms: number): (isTrue: boolean) => boolean {
+export function createStabilityCheck(
+  { clock }: CliPorts,
+  ms: number,
+): (isTrue: boolean) => boolean {
   let sinceMs: number | null = null;
   return (isTrue) => {
     sinceMs = isTrue ? (sinceMs ?? clock.monotonicMs()) : null;

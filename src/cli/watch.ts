@@ -1,5 +1,4 @@
 /** Prints a text once, or keeps it up to date until the user interrupts the command. */
-import { EXIT_SUCCESS, type ExitCode } from './exit';
 import { type CliPorts } from './ports';
 
 const WATCH_INTERVAL_MS = 2_000;
@@ -8,13 +7,13 @@ export async function printOrWatch(
   { output, clock }: CliPorts,
   isWatched: boolean,
   render: () => Promise<string>,
-): Promise<ExitCode> {
+): Promise<void> {
   let shown: string | null = null;
   for (;;) {
     const text = await render();
     if (isWatched && output.isTerminal) output.redraw(text);
     else if (text !== shown) output.print(text);
     shown = text;
-    if (!isWatched || !(await clock.pause(WATCH_INTERVAL_MS))) return EXIT_SUCCESS;
+    if (!isWatched || !(await clock.pause(WATCH_INTERVAL_MS))) return;
   }
 }

@@ -11,12 +11,7 @@ import { type ClusterSnapshot } from '../../src/core/model/situation';
 import { type Spec } from '../../src/core/model/spec/spec';
 import { type ClusterState } from '../../src/core/model/state';
 import { plainTextStyler, type CliOutput } from '../../src/cli/text/output';
-import {
-  type CliPorts,
-  type SupportBundleQuery,
-  type OperatorClient,
-  type SwarmConnection,
-} from '../../src/cli/ports';
+import { type CliPorts, type OperatorClient, type SwarmConnection } from '../../src/cli/ports';
 import { MemoryStore } from './memory-store';
 import { node } from './swarm-objects';
 import { empty, settle, withSwarm } from './world';
@@ -122,13 +117,10 @@ function framed(text: string | undefined): Promise<NodeJS.ReadableStream> | unde
   return Promise.resolve(Readable.from([Buffer.concat([header, Buffer.from(text)])]));
 }
 
-const FACTS: readonly SupportBundleQuery[] = [
-  { name: 'version', collect: () => Promise.resolve({ Version: '26.1.5' }) },
-  {
-    name: 'info',
-    collect: () => Promise.resolve({ HttpProxy: 'http://proxy:kupfer@192.0.2.9:3128', NCPU: 2 }),
-  },
-];
+const FACTS = {
+  version: () => Promise.resolve({ Version: '26.1.5' }),
+  info: () => Promise.resolve({ HttpProxy: 'http://proxy:kupfer@192.0.2.9:3128', NCPU: 2 }),
+};
 
 export function portsOf(world: World, output: CliOutput): CliPorts {
   const { store, credentials, history, secrets } = world;
@@ -193,7 +185,7 @@ export function portsOf(world: World, output: CliOutput): CliPorts {
     },
     operatorImage: () => Promise.resolve('pgswarm:test'),
     serviceLog: (service) => framed(world.logs?.[service]) ?? silent(),
-    facts: () => Promise.resolve(FACTS),
+    facts: () => FACTS,
     collectDiagnostics: () => collectSwarmDiagnostics(world.docker ?? { get: silent }),
     workloads: () => Promise.resolve(world.workloads ?? { services: [], tasks: [] }),
     readOutput: world.readOutput ?? silent,

@@ -18,12 +18,11 @@ import { formatReliabilityEstimates, formatQuorumWarning } from '../text/expecta
 import { type CliPorts } from '../ports';
 import {
   assertProposalApplicable,
-  formatSpecChanges,
-  formatSpecChangeImpacts,
   buildSpecProposal,
   type SpecProposal,
+  printSpecChanges,
 } from '../proposal';
-import { waitUntilReady } from '../wait';
+import { waitUntilReady, type ReadinessWaitOptions } from '../wait';
 import { storeProposal } from '../store-proposal';
 import {
   lacksManagerFaultTolerance,
@@ -54,12 +53,7 @@ const WAIT_SECONDS = 300;
 /** Polling interval for a watched file. */
 const POLL_INTERVAL_MS = 250;
 
-interface ApplyResult {
-  readonly cluster: string;
-  readonly generation: number;
-  readonly hasNewSettings: boolean;
-  readonly isNew: boolean;
-}
+type ApplyResult = Omit<ReadinessWaitOptions, 'seconds'>;
 
 export async function run(ports: CliPorts, options: ApplyOptions): Promise<ExitCode> {
   const { file: files } = options;
@@ -78,15 +72,15 @@ export async function run(ports: CliPorts, options: ApplyOptions): Promise<ExitC
   }
   // Validate all files before applying any of them.
   if (files.length > 1 && !validateFiles(ports, files)) return EXIT_FAILURE;
-  const codes: ExitCode[] = [];
+  let code: ExitCode = EXIT_SUCCESS;
   const applied: ApplyResult[] = [];
   for (const file of files) {
     const result = await apply(ports, options, file);
-    if (result === null) codes.push(EXIT_FAILURE);
+    if (result === null) code = EXIT_FAILURE;
     else if (result !== 'dry run') applied.push(result);
   }
-  for (const each of applied) codes.push(await waitIfRequested(ports, options, each));
-  return codes.find((code) => code !== EXIT_SUCCESS) ?? EXIT_SUCCESS;
+  for (const each of applied) await waitIfRequested(ports, options, each);
+  return code;
 }
 
 /**
@@ -145,10 +139,8 @@ async function apply(
   const estimates = await retryDuringElection(ports, () => estimate(ports, proposal));
   await confirmNewPrimary(ports, proposal, options.yes === true || options.dryRun === true);
   if (options.dryRun === true) {
-    await printResult(ports, proposal, estimates, {
-      outcome: proposal.outcome,
-      generation: proposal.record.generation,
-    });
+    const { outcome, record } = proposal;
+    await printResult(ports, proposal, estimates, { outcome, generation: record.generation });
     ports.output.print('Dry run: no changes were made.');
     return 'dry run';
   }
@@ -183,17 +175,17 @@ async function waitIfRequested(
   ports: CliPorts,
   { wait }: ApplyOptions,
   applied: ApplyResult,
-): Promise<ExitCode> {
+): Promise<void> {
   if (wait === undefined) {
     ports.output.note(`Check progress with: pgswarm status ${applied.cluster}`);
-    return EXIT_SUCCESS;
+    return;
   }
   if ((await retryDuringElection(ports, () => ports.connect().operatorImage())) === null) {
     const sentence = `The spec for ${applied.cluster} was saved, but the cluster cannot be created because pgswarm is not installed in this Swarm. Run: pgswarm install`;
     throw createCommandError('NotInstalled', sentence);
   }
   const limit = wait === true ? { seconds: WAIT_SECONDS, waitsForCopies: true } : { seconds: wait };
-  return waitUntilReady(ports, { ...applied, ...limit });
+  await waitUntilReady(ports, { ...applied, ...limit });
 }
 
 /**
@@ -227,10 +219,7 @@ async function printResult(
   const { output } = ports;
   const { cluster } = proposal.record.spec;
   output.print(`${output.paint('strong', cluster)} ${outcome} (generation ${generation})`);
-  for (const line of formatSpecChanges(proposal.changes, output.paint)) output.print(line);
-  for (const line of formatSpecChangeImpacts(proposal.consequences, output.paint)) {
-    output.print(line);
-  }
+  printSpecChanges(output, proposal);
   // Print the estimates only when a cluster is created. For an existing cluster, the user can see
   // them with `pgswarm plan`.
   if (outcome === 'created') {

@@ -14,7 +14,7 @@ import { readActiveSpec } from '../cluster';
 import { requireConfirmation } from '../confirm';
 import { loadClusterWithReports } from '../operator/leader';
 import { describeUnlistedBackups } from '../text/unlisted-backups';
-import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
 import { requireServer } from '../servers';
@@ -30,7 +30,7 @@ export async function runArchivePause(
   ports: CliPorts,
   cluster: string,
   { server, for: forMs }: ArchiveCommandOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   const servers = await selectServers(ports, cluster, server);
   const length = formatDuration(forMs);
   if (forMs === 0 || forMs > MAX_ARCHIVE_PAUSE_MS) {
@@ -52,14 +52,13 @@ export async function runArchivePause(
     'WAL will accumulate on the data volume and cannot be used for recovery until it is archived.',
   );
   output.print(`Resume archiving early with: pgswarm archive resume ${cluster}`);
-  return EXIT_SUCCESS;
 }
 
 export async function runArchiveResume(
   ports: CliPorts,
   cluster: string,
   { server }: Pick<ArchiveCommandOptions, 'server'>,
-): Promise<ExitCode> {
+): Promise<void> {
   await selectServers(ports, cluster, server);
   const { before, after } = await submitRequest(ports, cluster, {
     verb: 'archive',
@@ -72,7 +71,6 @@ export async function runArchiveResume(
       ? 'Archiving is not paused.'
       : `Archiving resumed. See: pgswarm status ${cluster}`,
   );
-  return EXIT_SUCCESS;
 }
 
 /** Ends the delay of a stricter retention policy. */
@@ -80,7 +78,7 @@ async function runArchiveExpire(
   ports: CliPorts,
   cluster: string,
   { server, yes }: Pick<ArchiveCommandOptions, 'server' | 'yes'>,
-): Promise<ExitCode> {
+): Promise<void> {
   if (server !== undefined) {
     const text = 'The retention policy applies to all servers. Omit --server.';
     throw createCommandError('UsageError', text);
@@ -91,24 +89,21 @@ async function runArchiveExpire(
     ports.output.print(
       'The declared retention policy is already in effect. To delete more, apply a stricter policy first.',
     );
-    return EXIT_SUCCESS;
+    return;
   }
   for (const text of forecastDeletions(view.spec, view)) ports.output.note(`warning: ${text}`);
   const unlisted = describeUnlistedBackups(view);
   if (unlisted !== null) {
     ports.output.note(`warning: further backups may be deleted, because ${unlisted}.`);
   }
-  if (yes !== true) {
-    const warning = `Cluster ${cluster} will retain only ${describeRetention(retention)}. The deletion of its other backups and WAL cannot be undone.`;
-    await requireConfirmation(ports, { warning, expectedInput: cluster });
-  }
+  const warning = `Cluster ${cluster} will retain only ${describeRetention(retention)}. The deletion of its other backups and WAL cannot be undone.`;
+  await requireConfirmation(ports, warning, cluster, yes);
   await submitRequest(ports, cluster, {
     verb: 'archive',
     message: `${ports.user} ended the delay of the retention policy that retains ${describeRetention(retention)}`,
     grant: (state) => ({ ...state, retention }),
   });
   ports.output.print(`The retention policy is now in effect. See: pgswarm backups ${cluster}`);
-  return EXIT_SUCCESS;
 }
 
 async function selectServers(

@@ -10,10 +10,10 @@ import {
 } from '../../core/reporting/status';
 import { describePendingRetention } from '../../core/backups/retention/active-policy';
 import { readActiveSpec, readState } from '../cluster';
-import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { createCommandError } from '../exit';
 import { loadClusterWithReports } from '../operator/leader';
 import { describeUnlistedBackups } from '../text/unlisted-backups';
-import { wrapText, serializeOutput, formatTable, type OutputFormat } from '../text/output';
+import { wrapText, serializeOutput, formatTable, type OutputOptions } from '../text/output';
 import { type CliPorts } from '../ports';
 import { formatAge, formatByteCount } from '../text/quantity-text';
 import { requireServer } from '../servers';
@@ -36,16 +36,9 @@ export async function runBackup(
   ports: CliPorts,
   cluster: string,
   options: BackupOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   const spec = await readActiveSpec(ports.connect().store, cluster);
-  if (options.cancel === true) {
-    return await cancelTask(
-      ports,
-      cluster,
-      'backup',
-      'Backup cancelled. Its partial files will be removed.',
-    );
-  }
+  if (options.cancel === true) return cancelTask(ports, cluster, 'backup');
   if (options.server !== undefined) requireServer(spec, options.server);
   const request = buildBackupRequest({
     method: options.method,
@@ -74,7 +67,6 @@ export async function runBackup(
   const taken = buildBackupStatuses(ended.view).filter(({ id }) => id === result.id);
   for (const remark of taken.flatMap(backupRemarks)) ports.output.note(remark);
   ports.output.print(`See: pgswarm backups ${cluster}`);
-  return EXIT_SUCCESS;
 }
 
 /** A dump cannot stand in for the first physical backup, so frequent dumps must not keep cancelling it. */
@@ -89,15 +81,11 @@ async function waitForAutomaticBackup(
   await waitForTask(ports, state, 'backup', { wait, goalDescription });
 }
 
-export interface ListBackupsOptions {
-  readonly output?: OutputFormat;
-}
-
 export async function runBackups(
   ports: CliPorts,
   cluster: string,
-  { output: format }: ListBackupsOptions,
-): Promise<ExitCode> {
+  { output: format }: OutputOptions,
+): Promise<void> {
   const { status, view } = await loadClusterWithReports(ports, cluster);
   const { output } = ports;
   const unlisted = describeUnlistedBackups(view);
@@ -106,7 +94,6 @@ export async function runBackups(
   if (pending !== null) output.note(`warning: ${pending}`);
   if (format !== undefined) output.print(serializeOutput(status.backups, format));
   else output.print(formatBackups(status, ports.now(), unlisted === null));
-  return EXIT_SUCCESS;
 }
 
 export function formatBackups(status: ClusterStatus, now: Date, isComplete = true): string {

@@ -8,7 +8,6 @@ import { type SpecRecord } from '../../core/model/spec/spec';
 import { resultWithin } from '../../adapters/timeout';
 import { listClusterNames } from '../cluster';
 import { completeCommandLine, formatCompletion, type CompletionNameProvider } from '../completion';
-import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 
 /** The timeout for name lookups. It is kept short so that tab completion stays responsive. */
@@ -18,10 +17,9 @@ export async function run(
   ports: CliPorts,
   program: Command,
   words: readonly string[],
-): Promise<ExitCode> {
+): Promise<void> {
   const text = formatCompletion(await completeCommandLine(program, words, createNameLookup(ports)));
   if (text !== '') ports.output.print(text);
-  return EXIT_SUCCESS;
 }
 
 function createNameLookup({ connect }: CliPorts): CompletionNameProvider {

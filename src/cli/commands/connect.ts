@@ -15,7 +15,7 @@ import { type PostgresCluster } from '../../core/model/spec/generated';
 import { type Spec } from '../../core/model/spec/spec';
 import { type ServerStatus, type ClusterStatus } from '../../core/reporting/status';
 import { loadCluster } from '../cluster';
-import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { createCommandError } from '../exit';
 import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts, type Credentials } from '../ports';
 import { CONNECTION_FORMATS, type ConnectionFormat } from '../text/connection-formats';
@@ -51,12 +51,12 @@ export async function run(
   ports: CliPorts,
   cluster: string,
   options: ConnectOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   if (options.ca === true) {
     const { operator } = ports.connect();
     const pem = await queryLeaderWithRetry(ports, () => operator.authority(cluster));
     ports.output.print(pem.trimEnd());
-    return EXIT_SUCCESS;
+    return;
   }
   const { view, status } = await loadCluster(ports, cluster);
   const { owner, database, password } = await resolveLogin(ports, view, options);
@@ -64,7 +64,7 @@ export async function run(
   const { role, format = 'uri' } = options;
   const parts = { owner, password, database, role, ...tls };
   if (options.secret !== undefined) {
-    return await storeInSecret(ports, view.spec, { name: options.secret, format, ...parts });
+    return storeInSecret(ports, view.spec, { name: options.secret, format, ...parts });
   }
   const endpoints = options.direct === true ? [] : listEndpointAddresses(view, role);
   const [endpoint, ...others] = endpoints;
@@ -74,7 +74,7 @@ export async function run(
     ports.output.note(
       `This address works only in containers on the Docker network ${network}. For a session from here, run: pgswarm psql ${cluster}\nFor clients outside the Swarm, set ${suggestPublishing(view, options)} in the cluster file.`,
     );
-    return EXIT_SUCCESS;
+    return;
   }
   const hosts =
     endpoint === undefined
@@ -89,7 +89,6 @@ export async function run(
   if (others.length > 0) {
     ports.output.note(`The endpoint is also available at: ${others.join(', ')}`);
   }
-  return EXIT_SUCCESS;
 }
 
 function suggestPublishing({ spec, situation }: ClusterView, options: ConnectOptions): string {
@@ -161,7 +160,7 @@ async function storeInSecret(
   ports: CliPorts,
   { cluster, endpoint }: Spec,
   { name, format, role, ...login }: SecretOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   const port = role === 'rw' ? endpoint?.port : endpoint?.readOnlyPort;
   if (port == null) {
     const field = role === 'rw' ? 'endpoint' : 'endpoint.readOnlyPort';
@@ -191,7 +190,6 @@ async function storeInSecret(
       `  ${name}: { external: true }`,
     ].join('\n'),
   );
-  return EXIT_SUCCESS;
 }
 
 /**

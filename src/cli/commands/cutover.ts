@@ -6,7 +6,7 @@ import { isReplicatingAsConfigured } from '../../core/availability/replication/f
 import { type ClusterState } from '../../core/model/state';
 import { loadCluster, type LoadedCluster } from '../cluster';
 import { requireConfirmation } from '../confirm';
-import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
 import { assertNoConflict, submitRequest } from '../submit-request';
 import { addOperationInProgressHint, waitForCluster } from '../wait';
@@ -28,19 +28,16 @@ export async function run(
   ports: CliPorts,
   cluster: string,
   options: CutoverOptions,
-): Promise<ExitCode> {
-  if (options.abort === true) return await abort(ports, cluster);
+): Promise<void> {
+  if (options.abort === true) return abort(ports, cluster);
   const isCancel = options.cancel === true;
   const { view } = await loadCluster(ports, cluster);
   requireFollowing(view.state, options);
   if (!isCancel) warnAboutStandbys(ports, view);
-  if (options.yes !== true) {
-    const warning = describeConsequences(cluster, options);
-    await requireConfirmation(ports, { warning, expectedInput: cluster });
-  }
+  const warning = describeConsequences(cluster, options);
+  await requireConfirmation(ports, warning, cluster, options.yes);
   try {
     await (isCancel ? cancel : cutOver)(ports, cluster, options);
-    return EXIT_SUCCESS;
   } catch (error) {
     throw addOperationInProgressHint(error, cluster);
   }
@@ -69,13 +66,8 @@ function warnAboutStandbys({ output }: CliPorts, view: LoadedCluster['view']): v
 }
 
 /** Without its source, an import cannot leave the phases `copied` and `cancelling` in another way. */
-function requireFollowing(
-  state: ClusterState,
-  {
-    cancel: isCancel = false,
-    acceptDataLoss = false,
-  }: Pick<CutoverOptions, 'cancel' | 'acceptDataLoss'>,
-): ImportTask {
+function requireFollowing(state: ClusterState, options: CutoverOptions): ImportTask {
+  const { cancel: isCancel = false, acceptDataLoss = false } = options;
   const { cluster, import: task } = state;
   const phases = isCancel || acceptDataLoss ? ['copied', 'following', 'cancelling'] : ['following'];
   if (task === null || !phases.includes(task.phase)) {
@@ -86,17 +78,7 @@ function requireFollowing(
   return task;
 }
 
-const waitFor = async (
-  ports: CliPorts,
-  goal: { readonly cluster: string; readonly seconds: number; readonly goalDescription: string },
-  isReached: (known: LoadedCluster) => boolean,
-): Promise<LoadedCluster> =>
-  await waitForCluster(ports, {
-    ...goal,
-    progressRule: 'import-waits',
-    isReached,
-    refused: () => null,
-  });
+const progressRule = 'import-waits';
 
 async function cutOver(ports: CliPorts, cluster: string, options: CutoverOptions): Promise<void> {
   const isForced = options.acceptDataLoss === true;
@@ -111,14 +93,16 @@ async function cutOver(ports: CliPorts, cluster: string, options: CutoverOptions
       import: { ...setImportPhase(requireFollowing(state, options), 'following', id), cutover },
     }),
   });
-  const { view } = await waitFor(
-    ports,
-    { cluster, seconds: options.wait, goalDescription: 'the cutover' },
-    ({ view: current }) =>
+  const { view } = await waitForCluster(ports, {
+    cluster,
+    progressRule,
+    seconds: options.wait,
+    goalDescription: 'the cutover',
+    isReached: ({ view: current }) =>
       current.state.import?.cutover?.id !== cutover.id &&
       (isClosedForImport(current.state) ||
         (current.primary?.asPrimary != null && !isOpeningAfterImport(current))),
-  );
+  });
   const last = view.state.import?.lastCutover;
   const result = last?.id === cutover.id ? last : undefined;
   if (result?.problem === null) {
@@ -134,17 +118,19 @@ async function cutOver(ports: CliPorts, cluster: string, options: CutoverOptions
 }
 
 async function waitForOpenSource(ports: CliPorts, cluster: string): Promise<void> {
-  await waitFor(
-    ports,
-    { cluster, seconds: REOPEN_WAIT_SECONDS, goalDescription: 'the source to accept connections' },
-    (known) =>
+  await waitForCluster(ports, {
+    cluster,
+    progressRule,
+    seconds: REOPEN_WAIT_SECONDS,
+    goalDescription: 'the source to accept connections',
+    isReached: (known) =>
       findCurrentImportReport(known.view)?.isSourceOpen === true ||
       known.view.state.import?.phase === 'cancelled',
-  );
+  });
 }
 
 /** The operator commits a cutover by writing the same record, so only one of the two takes effect. */
-async function abort(ports: CliPorts, cluster: string): Promise<ExitCode> {
+async function abort(ports: CliPorts, cluster: string): Promise<void> {
   const [at, problem] = [ports.now().toISOString(), `${ports.user} aborted the cutover`];
   await submitRequest(ports, cluster, {
     verb: 'cutover',
@@ -160,7 +146,6 @@ async function abort(ports: CliPorts, cluster: string): Promise<ExitCode> {
   });
   await waitForOpenSource(ports, cluster);
   ports.output.print(`Cutover aborted. The source accepts connections, and ${cluster} follows it.`);
-  return EXIT_SUCCESS;
 }
 
 async function cancel(ports: CliPorts, cluster: string, options: CutoverOptions): Promise<void> {
@@ -177,11 +162,13 @@ async function cancel(ports: CliPorts, cluster: string, options: CutoverOptions)
       ),
     }),
   });
-  const { view } = await waitFor(
-    ports,
-    { cluster, seconds: options.wait, goalDescription: 'the import to be removed from the source' },
-    ({ view: { state } }) => state.import?.phase !== 'cancelling',
-  );
+  const { view } = await waitForCluster(ports, {
+    cluster,
+    progressRule,
+    seconds: options.wait,
+    goalDescription: 'the import to be removed from the source',
+    isReached: ({ view: { state } }) => state.import?.phase !== 'cancelling',
+  });
   if (view.state.import?.phase !== 'cancelled') {
     const text = `Could not cancel the import, because ${cluster} has already taken over from the source, and may have the only copy of later writes. See: pgswarm events ${cluster}`;
     throw createCommandError('NotFollowing', text);

@@ -1,6 +1,6 @@
 /** `pgswarm delete`: marks the spec for deletion and shows the operator's progress. */
 import { dirname } from 'node:path';
-import { OperatingError } from '../../core/base/errors';
+import { OperatingError, nullOnErrorCode } from '../../core/base/errors';
 import { describeSpecSource } from '../../core/reconcile/history';
 import { applicationNetworkName, specRecordName } from '../../core/base/names';
 import { type SpecRecord } from '../../core/model/spec/spec';
@@ -16,7 +16,7 @@ import { listClusterNames, loadCluster, readSpec, type LoadedCluster } from '../
 import { type ClusterView, type ServerView } from '../../core/model/situation';
 import { requireConfirmation } from '../confirm';
 import { retryDuringElection } from '../election';
-import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { createCommandError } from '../exit';
 import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts } from '../ports';
 import { createProgressPrinter } from '../text/progress';
@@ -35,11 +35,7 @@ export interface DeleteOptions {
 const WAIT_SECONDS = 300;
 const POLL_INTERVAL_MS = 500;
 
-export async function run(
-  ports: CliPorts,
-  cluster: string,
-  options: DeleteOptions,
-): Promise<ExitCode> {
+export async function run(ports: CliPorts, cluster: string, options: DeleteOptions): Promise<void> {
   const { store } = ports.connect();
   const loaded = await retryDuringElection(ports, () => loadCluster(ports, cluster));
   assertNoConflict(loaded.view.state, { kind: 'deletion' });
@@ -54,10 +50,8 @@ export async function run(
     const users = (await retryDuringElection(ports, () => access.attachedTo(network))) ?? [];
     const usageWarning =
       users.length === 0 ? '' : ` The following applications use the cluster: ${users.join(', ')}.`;
-    await requireConfirmation(ports, {
-      warning: deletionWarning(loaded, removeVolumes) + usageWarning,
-      expectedInput: cluster,
-    });
+    const warning = deletionWarning(loaded, removeVolumes) + usageWarning;
+    await requireConfirmation(ports, warning, cluster);
   }
   await queryLeaderWithRetry(ports, async () => {
     await markForDeletion(ports, await readSpec(store, cluster), removeVolumes);
@@ -72,7 +66,6 @@ export async function run(
       `Network ${network} was kept because it is in use by ${who}. Remove it later with: docker network rm ${network}`,
     );
   }
-  return EXIT_SUCCESS;
 }
 
 /** A slot that remains on an import's source retains WAL until the source's disk is full. */
@@ -171,14 +164,10 @@ async function waitForDeletion(ports: CliPorts, cluster: string): Promise<void> 
 
 /** Describes the current deletion step, or returns null if the records were just deleted. */
 async function nextStep(ports: CliPorts, cluster: string): Promise<string | null> {
-  try {
-    const { operatorError, status } = await loadCluster(ports, cluster);
-    const failed = status.conditions.find(({ reason }) => reason === 'StepFailed');
-    return operatorError ?? failed?.message ?? status.decision.because;
-  } catch (error) {
-    if (error instanceof OperatingError && error.code === 'UnknownCluster') return null;
-    throw error;
-  }
+  const loaded = await loadCluster(ports, cluster).catch(nullOnErrorCode('UnknownCluster'));
+  if (loaded === null) return null;
+  const failed = loaded.status.conditions.find(({ reason }) => reason === 'StepFailed');
+  return loaded.operatorError ?? failed?.message ?? loaded.status.decision.because;
 }
 
 /**

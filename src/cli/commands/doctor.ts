@@ -13,19 +13,15 @@ import { EXIT_SUCCESS, EXIT_FAILURE, type ExitCode } from '../exit';
 import {
   wrapText,
   serializeOutput,
-  type OutputFormat,
   type CliOutput,
   type TextStyle,
+  type OutputOptions,
 } from '../text/output';
 import { type CliPorts, type SwarmConnection } from '../ports';
 import { diagnoseGitPoll } from '../../core/reconcile/git/poll';
 import { findLastGitPoll } from '../operator/git-poll';
 
-export interface DoctorOptions {
-  readonly output?: OutputFormat;
-}
-
-export async function run(ports: CliPorts, options: DoctorOptions): Promise<ExitCode> {
+export async function run(ports: CliPorts, options: OutputOptions): Promise<ExitCode> {
   const { output } = ports;
   const results = await collectDiagnostics(ports.connect());
   const hasOperator = 'value' in results.operator && results.operator.value.kind === 'answers';

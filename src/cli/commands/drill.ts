@@ -7,7 +7,7 @@ import {
   formatRestoreOutcome,
 } from '../../core/backups/restore/scratch-restore';
 import { readActiveSpec } from '../cluster';
-import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
 import { requireServer } from '../servers';
 import { cancelTask, requireTaskResult, submitTask, waitForTask } from '../tasks';
@@ -25,16 +25,9 @@ export async function run(
   ports: CliPorts,
   cluster: string,
   { server, wait, remote, cancel }: DrillOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   const spec = await readActiveSpec(ports.connect().store, cluster);
-  if (cancel === true) {
-    return await cancelTask(
-      ports,
-      cluster,
-      'drill',
-      'Restore drill cancelled. The temporary copy will be deleted.',
-    );
-  }
+  if (cancel === true) return cancelTask(ports, cluster, 'drill');
   if (server !== undefined) requireServer(spec, server);
   const isRemote = remote ?? spec.backup.drill?.remote ?? false;
   if (isRemote && spec.archive.remote === undefined) {
@@ -57,5 +50,4 @@ export async function run(
     `${isRemote ? 'Off-site restore' : 'Restore'} drill passed: restored on ${on} ${formatRestoreOutcome(result)}.`,
   );
   if (result.damage !== undefined) ports.output.print(`Warning: ${result.damage.message}.`);
-  return EXIT_SUCCESS;
 }

@@ -11,7 +11,7 @@ import { cancelOperations } from '../../core/reconcile/transitions/cancellation'
 import { type DumpRelayRequest } from '../../operator/dump-relay';
 import { readActiveSpec, readState } from '../cluster';
 import { writeDumpOutput } from '../dump-output';
-import { createCommandError, EXIT_SUCCESS, type ExitCode } from '../exit';
+import { createCommandError } from '../exit';
 import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts } from '../ports';
 import { RECOVERY_TARGET_OPTIONS } from '../restore-target';
@@ -36,11 +36,7 @@ const interrupt = (): void => {
   process.kill(process.pid, 'SIGINT');
 };
 
-export async function run(
-  ports: CliPorts,
-  cluster: string,
-  options: DumpOptions,
-): Promise<ExitCode> {
+export async function run(ports: CliPorts, cluster: string, options: DumpOptions): Promise<void> {
   const { format, output = '-', transaction = false } = options;
   // pg_dump writes a COMMIT after a database's large objects, which would end the transaction early.
   if (transaction && (format !== 'plain' || (options.table ?? options.schema) === undefined)) {
@@ -63,7 +59,6 @@ export async function run(
   } finally {
     for (const signal of ENDING_SIGNALS) process.off(signal, interrupt);
   }
-  return EXIT_SUCCESS;
 }
 
 /** `psql --single-transaction` is no substitute, because it commits when its input is cut short. */

@@ -2,36 +2,31 @@
 import { historyEntryKey, type HistoryEntry } from '../../core/reconcile/history';
 import { formatDuration } from '../../core/base/quantities';
 import { readSpec } from '../cluster';
-import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { loadEventHistory } from '../history';
-import { wrapText, serializeOutput, type OutputFormat, type TextStyler } from '../text/output';
+import { wrapText, serializeOutput, type TextStyler, type OutputOptions } from '../text/output';
 import { type CliPorts } from '../ports';
 
 /** The start of the period to show events for, as a duration before now or a timestamp. */
 export type EventTimeFilter = { readonly agoMs: number } | { readonly at: string };
 
-export interface EventsOptions {
+export interface EventsOptions extends OutputOptions {
   readonly number?: number;
   readonly since?: EventTimeFilter;
   readonly watch?: boolean;
   readonly long?: boolean;
-  readonly output?: OutputFormat;
 }
 
 const DEFAULT_EVENT_COUNT = 20;
 /** Polling interval for `--watch`. */
 const WATCH_EVERY_MS = 2_000;
 
-export async function run(
-  ports: CliPorts,
-  cluster: string,
-  options: EventsOptions,
-): Promise<ExitCode> {
+export async function run(ports: CliPorts, cluster: string, options: EventsOptions): Promise<void> {
   const { output, clock, connect } = ports;
   await readSpec(connect().store, cluster);
   let since = resolveStartTime(options.since, ports.now());
   let entries = await fetchEntries(ports, cluster, since);
-  if (entries.length === 0) output.note(noEventsMessage(cluster, options.since !== undefined));
+  const period = options.since === undefined ? 'yet' : 'in this period';
+  if (entries.length === 0) output.note(`No events for ${cluster} ${period}.`);
   printEntries(ports, selectRecentEntries(entries, options), options);
   // Mark all entries as seen, including those cut off by `--number`, so that `--watch` does not
   // report them as new.
@@ -43,11 +38,7 @@ export async function run(
     for (const entry of added) seenKeys.add(historyEntryKey(entry));
     printEntries(ports, added, options);
   }
-  return EXIT_SUCCESS;
 }
-
-const noEventsMessage = (cluster: string, isBounded: boolean): string =>
-  `No events for ${cluster} ${isBounded ? 'in this period' : 'yet'}.`;
 
 function resolveStartTime(since: EventTimeFilter | undefined, now: Date): string | null {
   if (since === undefined) return null;

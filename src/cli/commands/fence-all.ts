@@ -8,7 +8,7 @@ import { type ClusterView, type ServerView } from '../../core/model/situation';
 import { type ClusterState } from '../../core/model/state';
 import { markServerFenced, markServerUnfenced } from '../../core/reconcile/transitions/maintenance';
 import { requireConfirmation } from '../confirm';
-import { createCommandError, EXIT_SUCCESS, type ExitCode } from '../exit';
+import { createCommandError } from '../exit';
 import { loadClusterWithReports } from '../operator/leader';
 import { type CliPorts } from '../ports';
 import { assertHasPrimary, assertNoConflict, submitRequest } from '../submit-request';
@@ -46,12 +46,10 @@ export async function stopCluster(
   ports: CliPorts,
   cluster: string,
   { yes, wait }: FenceAllOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   const names = (await loadClusterWithReports(ports, cluster)).view.servers.map(({ name }) => name);
-  if (yes !== true) {
-    const warning = `All servers of ${cluster} will stop, and stay stopped until you unfence them.`;
-    await requireConfirmation(ports, { warning, expectedInput: cluster });
-  }
+  const warning = `All servers of ${cluster} will stop, and stay stopped until you unfence them.`;
+  await requireConfirmation(ports, warning, cluster, yes);
   await takeStep(ports, cluster, wait, {
     verb: 'fence',
     subject: 'the primary',
@@ -71,14 +69,13 @@ export async function stopCluster(
       : `${cluster} is fenced. These servers could not confirm their shutdown, because their nodes are unavailable: ${silent.join(', ')}.`,
   );
   ports.output.print(`To start the cluster, run: pgswarm unfence ${cluster} --all`);
-  return EXIT_SUCCESS;
 }
 
 export async function startCluster(
   ports: CliPorts,
   cluster: string,
   { wait }: FenceAllOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   const { state } = await takeStep(ports, cluster, wait, {
     verb: 'unfence',
     subject: 'the primary',
@@ -94,7 +91,6 @@ export async function startCluster(
   ports.output.print(
     `${state.primary ?? ''} is the primary, and all servers are unfenced. See: pgswarm status ${cluster}`,
   );
-  return EXIT_SUCCESS;
 }
 
 function applyStep(state: ClusterState, { verb, select }: Step): ClusterState {
@@ -124,7 +120,6 @@ async function takeStep(
     seconds,
     goalDescription: `${subject} to ${verb === 'fence' ? 'stop' : 'start'}`,
     isReached: (known) => known.operatorError === null && isDone(known.view),
-    refused: () => null,
   }).catch((error: unknown) => {
     const alternative =
       verb === 'unfence'

@@ -7,7 +7,6 @@ import { type ClusterState } from '../../core/model/state';
 import { markServerFenced, markServerUnfenced } from '../../core/reconcile/transitions/maintenance';
 import { readActiveSpec, readState } from '../cluster';
 import { requireConfirmation } from '../confirm';
-import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
 import { requireServer, explainBlockedCommits } from '../servers';
@@ -21,15 +20,13 @@ export async function runFence(
   cluster: string,
   server: string,
   options: FenceOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   const { store } = ports.connect();
   const spec = await readActiveSpec(store, cluster);
   requireServer(spec, server);
   const state = (await readState(store, cluster))?.value ?? null;
   const warning = state === null ? null : fencingWarning(state, spec, server);
-  if (warning !== null && options.yes !== true) {
-    await requireConfirmation(ports, { warning, expectedInput: server });
-  }
+  if (warning !== null) await requireConfirmation(ports, warning, server, options.yes);
   const { before, after } = await submitRequest(ports, cluster, {
     verb: 'fence',
     message: `${ports.user} fenced ${server}`,
@@ -43,14 +40,9 @@ export async function runFence(
       : `${server} is fenced: PostgreSQL will be stopped and will not restart.`,
   );
   output.print(`Undo with: pgswarm unfence ${cluster} ${server}`);
-  return EXIT_SUCCESS;
 }
 
-export async function runUnfence(
-  ports: CliPorts,
-  cluster: string,
-  server: string,
-): Promise<ExitCode> {
+export async function runUnfence(ports: CliPorts, cluster: string, server: string): Promise<void> {
   const { store } = ports.connect();
   const spec = await readActiveSpec(store, cluster);
   // Allow unfencing a server that has been removed from the spec, so that the server is not still
@@ -67,7 +59,6 @@ export async function runUnfence(
       ? `${server} is not fenced.`
       : `${server} is unfenced: PostgreSQL will start again. See: pgswarm status ${cluster}`,
   );
-  return EXIT_SUCCESS;
 }
 
 /**

@@ -26,7 +26,7 @@ import {
   withDefaultImageTag,
 } from '../../core/swarm/services/image-name';
 import { showDockerProgress } from '../operator/docker-progress';
-import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { createCommandError } from '../exit';
 import { addBuildName, isNameInUse } from '../image-build-name';
 import { type CliPorts } from '../ports';
 
@@ -48,7 +48,7 @@ export async function runImageBuild(
   name: string | undefined,
   options: ImageBuildOptions,
   installed = locateInstalledPackage,
-): Promise<ExitCode> {
+): Promise<void> {
   if (name !== undefined) {
     throw createCommandError(
       'NameMisplaced',
@@ -81,7 +81,6 @@ export async function runImageBuild(
   output.note(
     `Distribute the image to the other nodes with: pgswarm image ${isLocalImage(tag) ? 'load' : 'push'} ${tag}`,
   );
-  return EXIT_SUCCESS;
 }
 
 function defaultTag(recipe: ImageBuildConfig): string {

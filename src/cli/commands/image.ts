@@ -11,7 +11,7 @@ import {
   hasBuildSuffix,
 } from '../../core/swarm/services/image-name';
 import { showDockerProgress } from '../operator/docker-progress';
-import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { createCommandError } from '../exit';
 import { addBuildName, findLaterBuild, isNameInUse } from '../image-build-name';
 import { type CliPorts } from '../ports';
 import { createProgressPrinter } from '../text/progress';
@@ -23,7 +23,7 @@ export interface ImageOptions extends ImageBuildOptions {
 
 // ── push ─────────────────────────────────────────────────────────────────────────────────────────
 
-export async function runImagePush(ports: CliPorts, name = defaultImageName()): Promise<ExitCode> {
+export async function runImagePush(ports: CliPorts, name = defaultImageName()): Promise<void> {
   if (isLocalImage(name)) {
     const text = `Cannot push ${name}: the image name does not include a registry. Tag the image first: docker tag ${name} registry.example.com/${name}`;
     throw createCommandError('NoRegistry', text);
@@ -36,7 +36,6 @@ export async function runImagePush(ports: CliPorts, name = defaultImageName()): 
     `push ${name}`,
   );
   ports.output.print(`Pushed ${name}.`);
-  return EXIT_SUCCESS;
 }
 
 const defaultImageName = (): string => formatLocalImageName(version());
@@ -55,7 +54,7 @@ export async function runImageLoad(
   ports: CliPorts,
   name: string | undefined,
   { to }: Pick<ImageOptions, 'to'>,
-): Promise<ExitCode> {
+): Promise<void> {
   const { output, connect, signal } = ports;
   const image = name ?? defaultImageName();
   const from = connect().images(signal);
@@ -77,7 +76,7 @@ export async function runImageLoad(
     }
   }
   const [first] = failed;
-  if (first === undefined) return EXIT_SUCCESS;
+  if (first === undefined) return;
   const text = `Could not load ${later ?? image} on ${failed.join(', ')}. Specify an SSH destination for each node (for example, --to ada@${first}), or copy the image manually: docker save ${later ?? image} | ssh ${first} docker load`;
   throw createCommandError('NotEverywhere', text);
 }

@@ -14,7 +14,6 @@ import {
   type SwarmInventory,
 } from '../../core/reporting/init/plan';
 import { listClusterNames, readSpec } from '../cluster';
-import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { wrapText } from '../text/output';
 import { lacksManagerFaultTolerance } from '../../core/reporting/what-if/quorum-loss';
@@ -34,7 +33,7 @@ export async function run(
   ports: CliPorts,
   cluster: string,
   { offSite, requireTls = false, publish: publishes = false }: InitOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   const { output } = ports;
   assertValidClusterName(cluster);
   const store = offSite === undefined ? {} : { offSite: parseOffSiteUrl(offSite) };
@@ -55,7 +54,6 @@ export async function run(
       `Before you apply the file, store the encryption key and the credentials: docker secret create ${offSiteSecretName(cluster)} off-site.conf`,
     );
   }
-  return EXIT_SUCCESS;
 }
 
 function assertValidStore(text: string): void {

@@ -26,8 +26,8 @@ import {
   type ServiceSpec,
 } from '../../core/swarm/installation/service-spec';
 import { ROOT_KEY_SECRET } from '../../core/base/names';
-import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
-import { waitForOperators } from '../operator/wait';
+import { createCommandError } from '../exit';
+import { waitForOperators, requireOperatorService } from '../operator/wait';
 import { type CliPorts } from '../ports';
 import { findRegistryLogins } from '../operator/registry-logins';
 import { version } from '../../adapters/version';
@@ -60,7 +60,7 @@ export interface UpgradeOptions extends MissingImageOptions {
   readonly wait: number;
 }
 
-export async function runInstall(ports: CliPorts, options: InstallOptions): Promise<ExitCode> {
+export async function runInstall(ports: CliPorts, options: InstallOptions): Promise<void> {
   const { image, mtu: chosenMtu, wait, build = false, to, revokePageLinks, ...choices } = options;
   const { output } = ports;
   const isFirst = (await ports.connect().installation().service()) === null;
@@ -84,7 +84,6 @@ export async function runInstall(ports: CliPorts, options: InstallOptions): Prom
     ([name, value]) => name.startsWith('git') && value !== false,
   );
   if (hasGitOption) await reportFirstGitPoll(ports, wait);
-  return EXIT_SUCCESS;
 }
 
 function printOptions({ output }: CliPorts, { before, after }: DeploymentResult): void {
@@ -126,15 +125,9 @@ function printAdvice(
   }
 }
 
-export async function runUpgrade(ports: CliPorts, options: UpgradeOptions): Promise<ExitCode> {
+export async function runUpgrade(ports: CliPorts, options: UpgradeOptions): Promise<void> {
   const { connect, signal } = ports;
-  const present = await connect().installation().service();
-  if (present === null) {
-    throw createCommandError(
-      'NotInstalled',
-      'pgswarm is not installed in this Swarm. Run: pgswarm install',
-    );
-  }
+  const present = await requireOperatorService(ports);
   const { image, wait, build = false, skipVersionCheck = false } = options;
   const before = serviceImage(present.spec);
   const chosen = image ?? imageForVersion(before, version());
@@ -144,7 +137,6 @@ export async function runUpgrade(ports: CliPorts, options: UpgradeOptions): Prom
     await provideLocalImage(ports, name, options);
   }
   await deployOperators(ports, { name, choices: {}, wait, isUpgrade: true, skipVersionCheck });
-  return EXIT_SUCCESS;
 }
 
 // ── shared by install and upgrade ────────────────────────────────────────────────────────────
@@ -172,20 +164,21 @@ interface DeploymentResult {
   readonly existingTaskIds: ReadonlySet<string>;
 }
 
-/**
- * Maximum number of attempts when the service is being updated concurrently. Each attempt
- * recomputes the service spec.
- */
-
+/** If the service is updated concurrently, the next attempt recomputes the service spec. */
 async function deployOperators(
   ports: CliPorts,
   request: DeploymentRequest,
 ): Promise<DeploymentResult> {
   const { output } = ports;
-  const changed = await retryOnConflict(() => createOrUpdateService(ports, request));
+  const changed = await retryOnConflict(async () => {
+    const service = await ports.connect().installation().service();
+    return service === null
+      ? await createOperatorService(ports, request)
+      : await updateOperatorService(ports, request, service);
+  });
   const { before, after, existingTaskIds } = changed;
   const image = serviceImage(after);
-  if (isSame(before, after)) {
+  if (isDeepStrictEqual(before, after)) {
     output.print(`The operators are already running ${image}. No changes were made.`);
     return changed;
   }
@@ -199,16 +192,6 @@ async function deployOperators(
   output.print(`The operators are running ${image}.`);
   await cleanUpRegistryLogins(ports);
   return changed;
-}
-
-async function createOrUpdateService(
-  ports: CliPorts,
-  request: DeploymentRequest,
-): Promise<DeploymentResult> {
-  const currentService = await ports.connect().installation().service();
-  return currentService === null
-    ? await createOperatorService(ports, request)
-    : await updateOperatorService(ports, request, currentService);
 }
 
 async function createOperatorService(
@@ -249,9 +232,11 @@ async function updateOperatorService(
   if (request.mtu !== undefined) await installation.ensureNetwork(request.mtu);
   const desired = await logins.addToService(chosen, secrets);
   const needsRestart =
-    request.isUpgrade === true && isSame(before, desired) && (await isOutdated(ports, desired));
+    request.isUpgrade === true &&
+    isDeepStrictEqual(before, desired) &&
+    (await isOutdated(ports, desired));
   const after = needsRestart ? withForcedRestart(desired) : desired;
-  if (isSame(before, after)) return { before, after, existingTaskIds: new Set() };
+  if (isDeepStrictEqual(before, after)) return { before, after, existingTaskIds: new Set() };
   if (request.name !== null) await assertUpgradeSupported(ports, name, request.skipVersionCheck);
   await awaitOperatorReplacement(ports);
   const existingTaskIds = new Set((await installation.tasks()).map(({ id }) => id));
@@ -277,9 +262,6 @@ function requireValidService(
   if (desired.kind === 'problem') throw createCommandError('ChoiceRefused', desired.message);
   return desired.spec;
 }
-
-const isSame = (before: ServiceSpec | null, after: ServiceSpec): boolean =>
-  isDeepStrictEqual(before, after);
 
 /** Returns the image name without its digest. */
 const serviceImage = (spec: ServiceSpec): string =>

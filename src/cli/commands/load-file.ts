@@ -8,7 +8,7 @@ import {
 import { type Spec } from '../../core/model/spec/spec';
 import { pluralize } from '../../core/base/plural';
 import { requireConfirmation } from '../confirm';
-import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { createCommandError } from '../exit';
 import { openDumpPath, openDumpStream, withInputContext } from '../load-file/input';
 import { loadFile } from '../load-file/load-file';
 import { createOperatorClient } from '../load-file/operator-client';
@@ -27,13 +27,13 @@ export async function loadLocalFile(
   spec: Spec,
   path: string,
   options: LoadDumpOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   const { cluster, postgres, roles = [], databases = [] } = spec;
   const { database = postgres.database, replace = false, owner: keepsOwners = true } = options;
   const source = path === '-' ? 'standard input' : path;
-  if (replace && options.yes !== true) {
+  if (replace) {
     const warning = `Database ${database} of cluster ${cluster}, or the databases that ${source} creates, will be replaced. Their sessions will be terminated, and their current contents will be kept for at most a day.`;
-    await requireConfirmation(ports, { warning, expectedInput: database });
+    await requireConfirmation(ports, warning, database, options.yes);
   }
   const registration = new FileLoadRegistration(ports, cluster);
   let result = 'failed';
@@ -74,7 +74,6 @@ export async function loadLocalFile(
         ? `Loaded ${source}. It has no tables or functions, so no database was changed.`
         : `Loaded ${source} into ${pluralize(loaded.length, 'database', 'databases')} ${loaded.join(', ')}.`,
     );
-    return EXIT_SUCCESS;
   } catch (error) {
     const message = errorMessage(error);
     // A dump of a later section, such as `--section=post-data`, is recognized only by its failure.

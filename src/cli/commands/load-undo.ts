@@ -13,7 +13,7 @@ import {
 } from '../../core/migration/major-upgrade/recomputation';
 import { readActiveSpec, readState } from '../cluster';
 import { requireConfirmation } from '../confirm';
-import { createCommandError, EXIT_SUCCESS, type ExitCode } from '../exit';
+import { createCommandError } from '../exit';
 import { createOperatorClient } from '../load-file/operator-client';
 import { FileLoadRegistration } from '../load-file/registration';
 import { type CliPorts } from '../ports';
@@ -26,7 +26,7 @@ export async function run(
   cluster: string,
   name: string | undefined,
   options: LoadDumpOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   const spec = await readActiveSpec(ports.connect().store, cluster);
   const runner = createOperatorClient(ports, spec);
   const kept = await selectPrevious(runner, name, options);
@@ -38,7 +38,7 @@ export async function run(
     const warning = isUndo
       ? `The contents of ${databases} will return to those of ${new Date(first.replacedAtMs).toISOString()}. Sessions will be terminated, and the current contents will be kept for at most a day.`
       : `The previous contents of ${databases} will be lost: ${names.join(', ')}.`;
-    await requireConfirmation(ports, { warning, expectedInput: first.formerName });
+    await requireConfirmation(ports, warning, first.formerName);
   }
   const registration = new FileLoadRegistration(ports, cluster);
   const action = isUndo ? `undo the load of ${databases}` : `discard ${names.join(', ')}`;
@@ -68,7 +68,6 @@ export async function run(
           .join('\n')
       : `Dropped the previous contents of ${databases}: ${names.join(', ')}.`,
   );
-  return EXIT_SUCCESS;
 }
 
 /** A user who has recomputed the values of an earlier major version may have left out these databases. */

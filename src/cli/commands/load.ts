@@ -14,7 +14,7 @@ import { type Spec } from '../../core/model/spec/spec';
 import { type BackupStatus, type ClusterStatus } from '../../core/reporting/status';
 import { readActiveSpec } from '../cluster';
 import { requireConfirmation } from '../confirm';
-import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { createCommandError } from '../exit';
 import { loadClusterWithReports } from '../operator/leader';
 import { describeUnlistedBackups } from '../text/unlisted-backups';
 import { type CliPorts } from '../ports';
@@ -31,14 +31,14 @@ export async function run(
   cluster: string,
   backup: string,
   options: LoadDumpOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   const spec = await readActiveSpec(ports.connect().store, cluster);
   const database = options.database ?? spec.postgres.database;
   const { status, view } = await loadClusterWithReports(ports, cluster);
   if (status.backups.every(({ id }) => id !== backup) && (backup === '-' || existsSync(backup))) {
     assertHasPrimary(view.state);
     assertNoConflict(view.state, { kind: 'fileLoad' });
-    return await loadLocalFile(ports, spec, backup, options);
+    return loadLocalFile(ports, spec, backup, options);
   }
   if (options.owner === false) {
     throw createCommandError('MethodUnsuitable', '--no-owner applies only to files.');
@@ -59,13 +59,11 @@ export async function run(
     );
   }
   if (unloggedLoss !== null) ports.output.note(`Warning: ${unloggedLoss}`);
-  if (options.yes !== true) {
-    const loss = replace
-      ? ' The existing database will be replaced, its sessions will be terminated, and all changes made since the dump will be lost unless you use --undo within a day.'
-      : '';
-    const warning = `This will load ${describeDumpLoad({ database, backup })} into the primary (${status.primary ?? ''}) of cluster ${cluster}.${loss}`;
-    await requireConfirmation(ports, { warning, expectedInput: database });
-  }
+  const loss = replace
+    ? ' The existing database will be replaced, its sessions will be terminated, and all changes made since the dump will be lost unless you use --undo within a day.'
+    : '';
+  const warning = `This will load ${describeDumpLoad({ database, backup })} into the primary (${status.primary ?? ''}) of cluster ${cluster}.${loss}`;
+  await requireConfirmation(ports, warning, database, options.yes);
   const request: DumpLoadRequest = {
     backup,
     database,
@@ -86,7 +84,6 @@ export async function run(
   if (outdatedColumns !== undefined) {
     ports.output.note(`Warning: ${describeOutdatedColumns(outdatedColumns, cluster)}`);
   }
-  return EXIT_SUCCESS;
 }
 
 /** Returns null if the dump may be too old for the primary's report. */
@@ -137,7 +134,5 @@ function assertNoSubscriptions({ subscriptions = [] }: Spec, database: string): 
   if (obstacle !== null) throw createCommandError('DatabaseReplicated', obstacle);
 }
 
-export function cancel(ports: CliPorts, cluster: string): Promise<ExitCode> {
-  const confirmation = `The load is being cancelled. Unless it was already complete, no database is changed. See: pgswarm events ${cluster}`;
-  return cancelTask(ports, cluster, 'load', confirmation);
-}
+export const cancel = (ports: CliPorts, cluster: string): Promise<void> =>
+  cancelTask(ports, cluster, 'load');

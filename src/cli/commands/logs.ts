@@ -1,7 +1,6 @@
 /** `pgswarm logs`: fetches the logs of servers and endpoints from any node through a Swarm manager. */
 import { isEndpointService, serviceName } from '../../core/base/names';
 import { readActiveSpec } from '../cluster';
-import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { formatLogLine } from '../text/log-lines';
 import { readServiceLog, streamServiceLog } from '../operator/log-stream';
 import { type CliPorts } from '../ports';
@@ -16,8 +15,8 @@ export async function run(
   ports: CliPorts,
   cluster: string,
   server: string | undefined,
-  options: LogsOptions,
-): Promise<ExitCode> {
+  { follow: isFollowed = false, tail }: LogsOptions,
+): Promise<void> {
   const spec = await readActiveSpec(ports.connect().store, cluster);
   const servers = server === undefined ? spec.servers : [requireServer(spec, server)];
   const hasEndpoints = server === undefined && spec.endpoint !== undefined;
@@ -28,33 +27,16 @@ export async function run(
     ...endpoints.map((name) => name.slice(serviceName(cluster, '').length)),
   ];
   const width = Math.max(...names.map(({ length }) => length));
-  const show = (name: string): Promise<void> =>
-    showLog(ports, cluster, { name, label: names.length > 1 ? name.padEnd(width) : null, options });
+  const { paint, isTerminal } = ports.output;
+  const show = async (name: string): Promise<void> => {
+    // Omit the prefix when output is redirected, so that each line remains valid JSON. The JSON
+    // already includes the server name.
+    const prefix = names.length > 1 && isTerminal ? `${paint('strong', name.padEnd(width))}  ` : '';
+    const service = serviceName(cluster, name);
+    const print = (line: string): void =>
+      ports.output.print(prefix + (isTerminal ? formatLogLine(line, paint) : line));
+    if (isFollowed) await streamServiceLog(ports, service, { isFollowed, tail }, print);
+    else (await readServiceLog(ports, service, tail)).forEach(print);
+  };
   await Promise.all(names.map(show));
-  return EXIT_SUCCESS;
-}
-
-interface ServerLogOptions {
-  readonly name: string;
-  /** Prefix for each line, or null if only one server is shown. */
-  readonly label: string | null;
-  readonly options: LogsOptions;
-}
-
-async function showLog(
-  ports: CliPorts,
-  cluster: string,
-  { name, label, options }: ServerLogOptions,
-): Promise<void> {
-  const { output } = ports;
-  const { paint, isTerminal } = output;
-  // Omit the prefix when output is redirected, so that each line remains valid JSON. The JSON
-  // already includes the server name.
-  const prefix = label === null || !isTerminal ? '' : `${paint('strong', label)}  `;
-  const { follow: isFollowed = false, tail } = options;
-  const service = serviceName(cluster, name);
-  const print = (line: string): void =>
-    output.print(prefix + (isTerminal ? formatLogLine(line, paint) : line));
-  if (isFollowed) await streamServiceLog(ports, service, { isFollowed, tail }, print);
-  else (await readServiceLog(ports, service, tail)).forEach(print);
 }

@@ -27,12 +27,12 @@ import {
   requestUpgradeUndo,
   updateMajorUpgrade,
 } from '../../core/reconcile/transitions/major-upgrade';
-import { requireConfirmation } from '../confirm';
-import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { confirmOrWarn } from '../confirm';
+import { createCommandError } from '../exit';
 import { loadClusterWithReports } from '../operator/leader';
 import { type CliPorts } from '../ports';
 import { assertNoConflict, submitRequest } from '../submit-request';
-import { addOperationInProgressHint, waitForCluster } from '../wait';
+import { waitForOperation } from '../wait';
 
 export interface MajorUpgradeOptions {
   readonly rehearse?: boolean;
@@ -54,22 +54,17 @@ export async function run(
   ports: CliPorts,
   cluster: string,
   options: MajorUpgradeOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   if (options.primaryIsDead === true && options.undo !== true) {
     throw createCommandError('OptionsInvalid', '--primary-is-dead requires --undo.');
   }
   const invocation = { ports, cluster, options };
   const { view } = await loadClusterWithReports(ports, cluster);
-  try {
-    if (options.accept === true) await accept(invocation, view);
-    else if (options.undo === true) await undo(invocation, view);
-    else if (options.rehearse === true) await rehearse(invocation, view);
-    else if (options.recomputed === true) await confirmRecomputed(invocation, view);
-    else await upgrade(invocation, view);
-  } catch (error) {
-    throw addOperationInProgressHint(error, cluster);
-  }
-  return EXIT_SUCCESS;
+  if (options.accept === true) await accept(invocation, view);
+  else if (options.undo === true) await undo(invocation, view);
+  else if (options.rehearse === true) await rehearse(invocation, view);
+  else if (options.recomputed === true) await confirmRecomputed(invocation, view);
+  else await upgrade(invocation, view);
 }
 
 function requireTask(state: ClusterState, ...phases: MajorUpgradePhase[]): MajorUpgradeTask {
@@ -89,10 +84,8 @@ function requireTask(state: ClusterState, ...phases: MajorUpgradePhase[]): Major
   return task;
 }
 
-async function confirm({ ports, cluster, options }: Invocation, warning: string): Promise<void> {
-  if (options.yes === true) ports.output.note(warning);
-  else await requireConfirmation(ports, { warning, expectedInput: cluster });
-}
+const confirm = ({ ports, cluster, options }: Invocation, warning: string): Promise<void> =>
+  confirmOrWarn(ports, warning, cluster, options.yes);
 
 async function submit(
   { ports, cluster }: Invocation,
@@ -114,11 +107,10 @@ async function waitFor(
   goalDescription: string,
   isReached: (task: MajorUpgradeTask, view: ClusterView) => boolean,
 ): Promise<ClusterView> {
-  const known = await waitForCluster(ports, {
+  const known = await waitForOperation(ports, {
     cluster,
     seconds: options.wait,
     goalDescription,
-    refused: () => null,
     isReached: ({ view }) =>
       view.state.majorUpgrade === null || isReached(view.state.majorUpgrade, view),
   });

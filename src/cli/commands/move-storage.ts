@@ -57,11 +57,9 @@ export async function requestStorageMove(ports: CliPorts, options: MoveOptions):
   const leavesArchive =
     kinds.includes('archive') || (await findNewNode(ports, cluster, name)) !== null;
   if (leavesArchive) await awaitArchiveCopies(ports, cluster, name);
-  if (options.yes !== true) {
-    const blocked = explainBlockedCommits(state, spec, name);
-    const warning = `${name} will be stopped to move ${change}. The contents will be copied from the other servers.${blocked === null ? '' : ` ${blocked} until ${name} is streaming again.`}`;
-    await requireConfirmation(ports, { warning, expectedInput: name });
-  }
+  const blocked = explainBlockedCommits(state, spec, name);
+  const warning = `${name} will be stopped to move ${change}. The contents will be copied from the other servers.${blocked === null ? '' : ` ${blocked} until ${name} is streaming again.`}`;
+  await requireConfirmation(ports, warning, name, options.yes);
   await submitRequest(ports, cluster, {
     verb: 'reclone',
     message: `${ports.user} requested a reclone of ${name}, moving ${change}`,
@@ -110,7 +108,6 @@ export async function awaitArchiveCopies(
     seconds: (2 * COPY_WAIT_MS) / 1000,
     goalDescription: `the other servers to copy the archive of ${name}`,
     isReached: (known) => !isTemporaryLoss(find(known)) || ports.clock.monotonicMs() >= deadlineMs,
-    refused: () => null,
   });
   const loss = find(last);
   if (loss === null) return;

@@ -1,7 +1,7 @@
 /** `pgswarm page`: prints a login link for the web UI, and keeps a tunnel open if it needs one. */
 import { once } from 'node:events';
 import { findPublishedPort } from '../../core/swarm/installation/published-ports';
-import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { createCommandError } from '../exit';
 import { queryLeaderWithRetry } from '../operator/leader';
 import { openPageTunnel } from '../page-tunnel';
 import { type CliPorts } from '../ports';
@@ -13,7 +13,7 @@ export interface PageOptions {
 /** Browsers do not send the fragment, so the token stays out of server and proxy logs. */
 const formatLink = (address: string, token: string): string => `http://${address}/#token=${token}`;
 
-export async function run(ports: CliPorts, options: PageOptions): Promise<ExitCode> {
+export async function run(ports: CliPorts, options: PageOptions): Promise<void> {
   const { output, signal } = ports;
   const access = ports.connect();
   const { port, token } = await queryLeaderWithRetry(ports, () => access.operator.page());
@@ -24,7 +24,7 @@ export async function run(ports: CliPorts, options: PageOptions): Promise<ExitCo
     output.note(
       'Anyone with this link has read-only access to the status of all clusters. The link uses plain HTTP. To connect through Docker instead, run: pgswarm page --tunnel',
     );
-    return EXIT_SUCCESS;
+    return;
   }
   const tunnel = await openPageTunnel(
     port,
@@ -35,7 +35,6 @@ export async function run(ports: CliPorts, options: PageOptions): Promise<ExitCo
   output.note('Open this link in a browser on this machine. Press Ctrl-C to close the tunnel.');
   if (!signal.aborted) await once(signal, 'abort');
   tunnel.close();
-  return EXIT_SUCCESS;
 }
 
 async function findManager({ connect }: CliPorts): Promise<string> {

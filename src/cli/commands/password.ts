@@ -5,7 +5,7 @@
 import { type LoginRotation } from '../../core/postgres/types';
 import { type ClusterState } from '../../core/model/state';
 import { loadCluster, type LoadedCluster } from '../cluster';
-import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
 import {
@@ -29,21 +29,20 @@ export async function run(
   cluster: string,
   role: string,
   { rotate = false, finish = false }: PasswordOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   const known = await queryLeaderWithRetry(ports, () => loadWithLogins(ports, cluster));
   requireRole(known, role);
   const login = known.view.state.logins?.[role];
   if (!rotate && !finish) {
     ports.output.print(describeRotation(cluster, role, login));
-    return EXIT_SUCCESS;
+    return;
   }
   requirePrimary(known);
   const verb = rotate ? 'rotated the password' : 'revoked the previous password';
   const { after } = await submitRequest(ports, cluster, {
     verb: 'password',
     message: `${ports.user} ${verb} for role ${role}`,
-    grant: (state) =>
-      rotate ? startRotation(state, { cluster, role }) : finishRotation(state, { cluster, role }),
+    grant: (state) => (rotate ? startRotation(state, role) : finishRotation(state, role)),
   });
   await waitForPasswordChange(ports, after, role);
   ports.output.print(
@@ -51,7 +50,6 @@ export async function run(
       ? `Role ${role} has a new password. Update all clients with the URI from: pgswarm connect ${cluster} --as ${role} --with-password\nThe previous password remains valid until you run: pgswarm password ${cluster} ${role} --finish`
       : `The previous password for role ${role} has been revoked. Existing sessions are not affected.`,
   );
-  return EXIT_SUCCESS;
 }
 
 async function loadWithLogins(ports: CliPorts, cluster: string): Promise<LoadedCluster> {
@@ -68,23 +66,18 @@ function describeRotation(cluster: string, role: string, login: LoginRotation | 
     : `Role ${role} has one valid password. Rotate it with: ${again} --rotate`;
 }
 
-interface RotationTarget {
-  readonly cluster: string;
-  readonly role: string;
-}
-
-function startRotation(state: ClusterState, { cluster, role }: RotationTarget): ClusterState {
+function startRotation(state: ClusterState, role: string): ClusterState {
   if (state.logins?.[role]?.isOverlapping === true) {
-    const sentence = `A password rotation is already in progress for role ${role}. Finish it first: pgswarm password ${cluster} ${role} --finish`;
+    const sentence = `A password rotation is already in progress for role ${role}. Finish it first: pgswarm password ${state.cluster} ${role} --finish`;
     throw createCommandError('PasswordsOverlap', sentence);
   }
   return recordPasswordRotation(state, role);
 }
 
-function finishRotation(state: ClusterState, { cluster, role }: RotationTarget): ClusterState {
+function finishRotation(state: ClusterState, role: string): ClusterState {
   const login = state.logins?.[role];
   if (login === undefined) {
-    const sentence = `No password rotation is in progress for role ${role}. Start a rotation with: pgswarm password ${cluster} ${role} --rotate`;
+    const sentence = `No password rotation is in progress for role ${role}. Start a rotation with: pgswarm password ${state.cluster} ${role} --rotate`;
     throw createCommandError('NothingToFinish', sentence);
   }
   return revokePreviousPassword(state, role);

@@ -1,12 +1,11 @@
 /** `pgswarm pause` and `resume`: suspend and resume the operator's actions on a cluster. */
 import { setClusterPause } from '../../core/reconcile/transitions/maintenance';
 import { readSpec } from '../cluster';
-import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { formatAge } from '../text/quantity-text';
 import { submitRequest } from '../submit-request';
 
-export async function runPause(ports: CliPorts, cluster: string): Promise<ExitCode> {
+export async function runPause(ports: CliPorts, cluster: string): Promise<void> {
   const { output, connect } = ports;
   await readSpec(connect().store, cluster);
   const by = ports.user;
@@ -27,10 +26,9 @@ export async function runPause(ports: CliPorts, cluster: string): Promise<ExitCo
     output.print(`Cluster ${cluster} was already paused by ${before.paused.by} ${age} ago.`);
   }
   output.print(`Resume with: pgswarm resume ${cluster}`);
-  return EXIT_SUCCESS;
 }
 
-export async function runResume(ports: CliPorts, cluster: string): Promise<ExitCode> {
+export async function runResume(ports: CliPorts, cluster: string): Promise<void> {
   const { output, connect } = ports;
   await readSpec(connect().store, cluster);
   const { before } = await submitRequest(ports, cluster, {
@@ -43,5 +41,4 @@ export async function runResume(ports: CliPorts, cluster: string): Promise<ExitC
       ? `Cluster ${cluster} is not paused.`
       : `Cluster ${cluster} resumed. To see what the operator is doing, run: pgswarm why ${cluster}`,
   );
-  return EXIT_SUCCESS;
 }

@@ -16,15 +16,14 @@ import { simulateParameterChange } from '../../core/databases/parameter-changes'
 import { loadClusterWithSpec, type LoadedCluster } from '../cluster';
 import { EXIT_SUCCESS, EXIT_FAILURE, createCommandError, type ExitCode } from '../exit';
 import { formatReliabilityEstimates, smallestDataVolumeBytes } from '../text/expectations-text';
-import { wrapText, serializeOutput, type OutputFormat, type CliOutput } from '../text/output';
+import { wrapText, serializeOutput, type CliOutput, type OutputOptions } from '../text/output';
 import { type CliPorts } from '../ports';
 import { formatRuleIdSuffix } from '../verbose';
 import {
   assertProposalApplicable,
-  formatSpecChanges,
-  formatSpecChangeImpacts,
   buildSpecProposal,
   type SpecProposal,
+  printSpecChanges,
 } from '../proposal';
 import { layoutAfterApply } from '../../core/reporting/what-if/quorum-loss';
 import {
@@ -37,9 +36,8 @@ import { describeRoleChangeRisk } from '../../core/reporting/doctor/other-servic
 import { retryDuringElection } from '../election';
 import { warnOfOtherServices } from '../other-services';
 
-export interface PlanOptions {
+export interface PlanOptions extends OutputOptions {
   readonly file: readonly string[];
-  readonly output?: OutputFormat;
 }
 
 interface FilePlan {
@@ -87,7 +85,8 @@ async function planFile(ports: CliPorts, file: string): Promise<FilePlan | null>
   const proposal = await buildSpecProposal(ports, file);
   if (proposal === null) return null;
   if (proposal.record.deletion !== null) {
-    throw deletionInProgressError(proposal.record.spec.cluster);
+    const text = `Cluster ${proposal.record.spec.cluster} is being deleted. Apply the file again after the deletion has finished.`;
+    throw createCommandError('BeingDeleted', text);
   }
   await retryDuringElection(ports, () => assertProposalApplicable(ports, proposal));
   const known = await retryDuringElection(ports, () => loadClusterWithSpec(ports, proposal.record));
@@ -112,12 +111,6 @@ function printCurrentDefaults({ print }: CliOutput, { record }: SpecProposal): v
   const text = `${record.spec.cluster} keeps the defaults from before version 0.6.0. To adopt the current defaults, add these settings to spec, and check the plan again:`;
   print(['', wrapText(text, 0), ...lines.map((line) => `  ${line}`)].join('\n'));
 }
-
-const deletionInProgressError = (cluster: string): Error =>
-  createCommandError(
-    'BeingDeleted',
-    `Cluster ${cluster} is being deleted. Apply the file again after the deletion has finished.`,
-  );
 
 /** Explains how an unreachable operator affects the plan. */
 function describeUnreachableOperator({ situation }: LoadedCluster, silence: string): string {
@@ -150,10 +143,7 @@ function asJson({ proposal, known, plan, expected: expectations }: FilePlan) {
 function printPlan(ports: CliPorts, proposal: SpecProposal, plan: ReconciliationPlan): void {
   const { output } = ports;
   output.print(headline(output, proposal));
-  for (const line of formatSpecChanges(proposal.changes, output.paint)) output.print(line);
-  for (const line of formatSpecChangeImpacts(proposal.consequences, output.paint)) {
-    output.print(line);
-  }
+  printSpecChanges(output, proposal);
   output.print('');
   for (const line of stepLines(ports, plan.lines)) output.print(line);
   if (plan.lines.some(({ rule }) => rule === 'initialise')) {

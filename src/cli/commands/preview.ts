@@ -13,13 +13,13 @@ import {
 import { formatDuration } from '../../core/base/quantities';
 import { type ClusterState } from '../../core/model/state';
 import { readActiveSpec } from '../cluster';
-import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
 import { parseRecoveryTargetOptions, type RecoveryTargetOptions } from '../restore-target';
 import { requireServer } from '../servers';
 import { describeOmittedLosses } from '../text/data-loss-text';
 import { findTaskProgress } from '../../core/backups/tasks';
-import { cancelTask, requireTaskResult, submitTask, waitForTask } from '../tasks';
+import { requireTaskResult, submitTask, waitForTask } from '../tasks';
 
 export interface PreviewCommandOptions extends RecoveryTargetOptions {
   readonly server?: string;
@@ -52,7 +52,7 @@ export async function startPreview(
   ports: CliPorts,
   cluster: string,
   options: PreviewCommandOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   const { after, request } = await requestPreview(ports, cluster, options);
   const { words } = await waitForPreview(ports, after, options.wait);
   const { output } = ports;
@@ -63,11 +63,7 @@ export async function startPreview(
   output.print(
     `Delete:  pgswarm restore ${cluster} --end-preview (the preview expires after ${kept})`,
   );
-  return EXIT_SUCCESS;
 }
-
-export const endPreview = (ports: CliPorts, cluster: string): Promise<ExitCode> =>
-  cancelTask(ports, cluster, 'preview', 'Preview ended. The temporary copy will be deleted.');
 
 export async function waitForPreview(
   ports: CliPorts,

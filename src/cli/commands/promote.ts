@@ -14,15 +14,15 @@ import { type ServerView, type ClusterView } from '../../core/model/situation';
 import { type ClusterState, type PromotionRequest } from '../../core/model/state';
 import { setPromotionRequest } from '../../core/reconcile/transitions/maintenance';
 import { type LoadedCluster } from '../cluster';
-import { confirmSwitchover, requireConfirmation } from '../confirm';
-import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { confirmSwitchover, confirmOrWarn } from '../confirm';
+import { createCommandError } from '../exit';
 import { describeExpectedDataLoss } from '../text/expected-loss';
 import { loadClusterWithReports } from '../operator/leader';
 import { buildArchiveWarnings } from '../../core/backups/archive/warnings';
 import { wrapText } from '../text/output';
 import { type CliPorts } from '../ports';
 import { assertHasPrimary, assertNoConflict, submitRequest } from '../submit-request';
-import { requireServer } from '../servers';
+import { requireServer, assertNotFenced } from '../servers';
 import { describePrimaryChange } from '../text/status-text';
 import {
   createGracePeriodFilter,
@@ -48,7 +48,7 @@ export async function run(
   cluster: string,
   server: string,
   options: PromoteOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   const loaded = await loadClusterWithReports(ports, cluster);
   requireServer(loaded.view.spec, server);
   assertNoConflict(loaded.view.state, { kind: 'promote' });
@@ -60,9 +60,7 @@ export async function run(
     throw createCommandError(unusable.reason, `Cannot promote ${server}: ${unusable.message}.`);
   }
   const warning = promotionWarning(loaded.view, server, options);
-  if (warning !== null && options.yes !== true) {
-    await requireConfirmation(ports, { warning, expectedInput: server });
-  } else if (warning !== null) ports.output.note(warning);
+  if (warning !== null) await confirmOrWarn(ports, warning, server, options.yes);
   // A primary that has failed has nothing left to keep.
   const yes = options.yes === true || loaded.view.primary?.asPrimary == null;
   await confirmSwitchover(ports, loaded.view, { target: server, yes });
@@ -86,9 +84,8 @@ export async function run(
       return setPromotionRequest(state, request);
     },
   });
-  const reached = await waitUntilPrimary(ports, cluster, { request, seconds: options.wait });
+  const reached = await waitUntilPrimary(ports, cluster, request, options.wait);
   printResult(ports, await waitForSynchronousStandbys(ports, cluster, reached), server);
-  return EXIT_SUCCESS;
 }
 
 function describeRequestFlags({ acceptsLoss, primaryIsDead }: PromotionRequest): string {
@@ -103,12 +100,9 @@ function assertCanPromote(
   { spec, state }: Pick<ClusterView, 'spec' | 'state'>,
   server: string,
 ): void {
-  const { cluster, fenced, volumes } = state;
+  const { cluster, volumes } = state;
   assertHasPrimary(state);
-  if (fenced.includes(server)) {
-    const sentence = `${server} is fenced. Unfence it first: pgswarm unfence ${cluster} ${server}`;
-    throw createCommandError('Fenced', sentence);
-  }
+  assertNotFenced(state, server);
   // With shared storage, the server needs no data of its own because it takes over the primary's
   // data directory.
   if (volumes[server] === undefined && !usesSharedStorage({ spec })) {
@@ -172,15 +166,11 @@ function splitBrainWarning({ primary, state, spec }: ClusterView): readonly stri
 
 // ── waiting for the result ───────────────────────────────────────────────────────────────────
 
-interface PromotionWait {
-  readonly request: PromotionRequest;
-  readonly seconds: number;
-}
-
 async function waitUntilPrimary(
   ports: CliPorts,
   cluster: string,
-  { request, seconds }: PromotionWait,
+  request: PromotionRequest,
+  seconds: number,
 ): Promise<LoadedCluster> {
   const { to } = request;
   const afterGracePeriod = createGracePeriodFilter(ports);
@@ -223,7 +213,6 @@ async function waitForSynchronousStandbys(
     cluster,
     seconds: STANDBY_RECONNECT_SECONDS,
     goalDescription: 'synchronous standbys to reconnect',
-    refused: () => null,
     isReached: (loaded: LoadedCluster): boolean => {
       last = loaded;
       return areCommitsUnblocked(loaded);
@@ -322,12 +311,12 @@ async function withdrawPendingRequest(
   ports: CliPorts,
   { view }: LoadedCluster,
   server: string,
-): Promise<ExitCode> {
+): Promise<void> {
   const { request, cluster } = view.state;
   if (request !== null && (await withdrawRequest(ports, cluster, null)) !== null) {
     const sentence = `${server} remains the primary of ${cluster}. The request to promote ${request.to} has been withdrawn.`;
     ports.output.print(sentence);
-    return EXIT_SUCCESS;
+    return;
   }
   throw createCommandError('IsPrimary', `${server} is already the primary of ${cluster}.`);
 }

@@ -3,7 +3,8 @@
  * password is passed in an in-memory file that only psql's user can read, because `docker inspect`
  * exposes arguments and environment variables.
  */
-import { PassThrough, Writable } from 'node:stream';
+import { PassThrough } from 'node:stream';
+import { text as readText } from 'node:stream/consumers';
 import { POSTGRES_PORT, PREVIEW_PORT, serviceName } from '../../core/base/names';
 import { methodOf, parseHbaLine, type HbaLine } from '../../core/databases/access/hba-line';
 import { type ScratchRestoreTask } from '../../core/model/types/restore';
@@ -171,40 +172,23 @@ export async function writePasswordFile(
   { connect }: CliPorts,
   { owner, password }: Credentials,
 ): Promise<string> {
-  const stdin = new PassThrough();
-  stdin.end(`*:*:*:${escapePgpassField(owner)}:${escapePgpassField(password)}\n`);
-  const capturedStdout = collector();
-  const capturedStderr = collector();
-  const streams = {
-    stdin,
-    stdout: capturedStdout.stream,
-    stderr: capturedStderr.stream,
-    terminal: null,
-  };
+  const stdin = new PassThrough().end(
+    `*:*:*:${escapePgpassField(owner)}:${escapePgpassField(password)}\n`,
+  );
+  const [stdout, stderr] = [new PassThrough(), new PassThrough()];
   const code = await connect().execute({
     command: ['sh', '-c', WRITE_PASSWORD_SCRIPT],
     environment: [],
-    streams,
+    streams: { stdin, stdout, stderr, terminal: null },
     user: PSQL_UID_GID,
   });
-  if (code === 0) return capturedStdout.text();
-  const sentence = `Could not write the password file in the operator's container: ${capturedStderr.text()}`;
+  if (code === 0) return (await readText(stdout.end())).trim();
+  const sentence = `Could not write the password file in the operator's container: ${(await readText(stderr.end())).trim()}`;
   throw createCommandError('PasswordFile', sentence);
 }
 
 /** Escapes a field as described in the PostgreSQL manual, "The Password File". */
 const escapePgpassField = (text: string): string => text.replaceAll(/[\\:]/g, '\\$&');
-
-function collector(): { readonly stream: Writable; readonly text: () => string } {
-  const chunks: Buffer[] = [];
-  const stream = new Writable({
-    write: (chunk: Buffer, _, done) => {
-      chunks.push(chunk);
-      done();
-    },
-  });
-  return { stream, text: () => Buffer.concat(chunks).toString().trim() };
-}
 
 /**
  * Returns this process's standard streams. If they are attached to a terminal, the terminal is put

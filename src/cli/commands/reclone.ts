@@ -10,7 +10,7 @@ import { unregisterVolume } from '../../core/reconcile/transitions/roles';
 import { clearStorageMove } from '../../core/reconcile/transitions/storage';
 import { readSpec, readState } from '../cluster';
 import { requireConfirmation } from '../confirm';
-import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest, type UserRequest } from '../submit-request';
 import { requireServer, explainBlockedCommits } from '../servers';
@@ -28,30 +28,21 @@ export async function run(
   cluster: string,
   server: string,
   options: RecloneOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   const { store } = ports.connect();
   const { spec } = (await readSpec(store, cluster)).value;
   const declared = requireServer(spec, server);
   const state = (await readState(store, cluster))?.value ?? null;
   if (state !== null && options.cancel !== true) {
     const isMoving = await requestStorageMove(ports, { ...options, spec, state, server: declared });
-    if (isMoving) return EXIT_SUCCESS;
+    if (isMoving) return;
   }
-  return await recloneInPlace(ports, { spec, state }, server, options);
-}
 
-async function recloneInPlace(
-  ports: CliPorts,
-  { spec, state }: { readonly spec: Spec; readonly state: ClusterState | null },
-  server: string,
-  options: RecloneOptions,
-): Promise<ExitCode> {
-  const { cluster } = spec;
   if (spec.sharedStorage !== undefined) {
     const text = `Cannot reclone ${server}: all servers in ${cluster} use the same data directory on shared storage.`;
     throw createCommandError('SharedStorage', text);
   }
-  if (options.cancel === true) return await cancel(ports, cluster, server);
+  if (options.cancel === true) return cancel(ports, cluster, server);
   assertCanReclone(state, server);
   const isReplacing = options.replaceData === true;
   if (!isReplacing) assertVolumeRecorded(state, server);
@@ -64,7 +55,7 @@ async function recloneInPlace(
   const warning = isReplacing
     ? `PostgreSQL on ${server} will be stopped and its data replaced with a fresh copy from the primary. Any data that exists only on ${server} will be lost.${blockedCommitsWarning(state, spec, server)}`
     : `${server} will be recloned from the primary. Any data that exists only on its old volume will be lost.${move}`;
-  if (options.yes !== true) await requireConfirmation(ports, { warning, expectedInput: server });
+  await requireConfirmation(ports, warning, server, options.yes);
   await submitRequest(
     ports,
     cluster,
@@ -79,7 +70,6 @@ async function recloneInPlace(
     const command = `pgswarm reclone ${cluster} ${server} --replace-data`;
     ports.output.note(`To replace existing data on the volume, run: ${command}`);
   }
-  return EXIT_SUCCESS;
 }
 
 function emptyVolumeRequest(server: string): UserRequest {
@@ -108,7 +98,7 @@ function replaceDataRequest({ now, user }: CliPorts, server: string): UserReques
   };
 }
 
-async function cancel(ports: CliPorts, cluster: string, server: string): Promise<ExitCode> {
+async function cancel(ports: CliPorts, cluster: string, server: string): Promise<void> {
   const { before, after } = await submitRequest(ports, cluster, {
     verb: 'reclone',
     message: `${ports.user} cancelled the reclone of ${server}`,
@@ -123,14 +113,13 @@ async function cancel(ports: CliPorts, cluster: string, server: string): Promise
   });
   if (after.reclones[server] !== undefined) {
     ports.output.print(`Move cancelled. ${server} will be recloned on its old storage.`);
-    return EXIT_SUCCESS;
+    return;
   }
   ports.output.print(
     before === after
       ? `No reclone of ${server} is pending.`
       : `Reclone cancelled. ${server} will keep its existing data unless the new copy has already replaced it.`,
   );
-  return EXIT_SUCCESS;
 }
 
 function blockedCommitsWarning(state: ClusterState | null, spec: Spec, server: string): string {

@@ -10,7 +10,7 @@ import {
   describeMissingSecrets,
   type RecoveryFileContents,
 } from '../../core/availability/recovery-files/contents';
-import { createCommandError, EXIT_SUCCESS, type ExitCode } from '../exit';
+import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
 import { collectRecoveryContents } from '../recovery-file/collect';
 import { requireSecureConnection, type KeyAccessOptions } from '../recovery-file/key-access';
@@ -38,7 +38,7 @@ async function runExport(
   ports: CliPorts,
   file: string,
   options: RecoveryFileOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   requireSecureConnection(ports, options.allowInsecureConnection);
   // The clusters are read first, so that a concurrent change counts as missing from the file.
   const views = await loadRunningClusters(ports);
@@ -49,16 +49,10 @@ async function runExport(
   for (const view of views) await recordExport(ports, view, contents.exportedAt);
   ports.output.print(`Created ${file}. Store the file and its passphrase outside this Swarm.`);
   printContents(ports, contents);
-  return EXIT_SUCCESS;
 }
 
-async function runShow(
-  ports: CliPorts,
-  file: string,
-  options: RecoveryFileOptions,
-): Promise<ExitCode> {
+async function runShow(ports: CliPorts, file: string, options: RecoveryFileOptions): Promise<void> {
   printContents(ports, await openRecoveryFile(ports, file, options.passphraseFile));
-  return EXIT_SUCCESS;
 }
 
 function printContents({ output }: CliPorts, contents: RecoveryFileContents): void {
@@ -86,7 +80,7 @@ async function runExtract(
   ports: CliPorts,
   file: string,
   { passphraseFile, to = '.', fromOffSite = false, siteIsLost = false }: RecoveryFileOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   const { output } = ports;
   const { clusters, exportedAt } = await openRecoveryFile(ports, file, passphraseFile);
   const source = fromOffSite ? 'off-site' : 'volumes';
@@ -123,7 +117,6 @@ async function runExtract(
       'These files are for a test: the clusters will run no subscriptions or scheduled jobs, and upload nothing. If the original clusters are permanently gone, use --site-is-lost instead.',
     );
   }
-  return EXIT_SUCCESS;
 }
 
 export const RECOVERY_FILE_SUBCOMMANDS = { export: runExport, show: runShow, extract: runExtract };

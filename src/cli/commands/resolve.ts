@@ -15,8 +15,8 @@ import {
 import { type ClusterView, type ServerView } from '../../core/model/situation';
 import { cancelRollbackResolution } from '../../core/reconcile/transitions/rollback';
 import { loadCluster } from '../cluster';
-import { requireConfirmation } from '../confirm';
-import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { confirmOrWarn } from '../confirm';
+import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
 import { requireServer } from '../servers';
 import { submitRequest } from '../submit-request';
@@ -34,7 +34,7 @@ export async function run(
   ports: CliPorts,
   cluster: string,
   options: ResolveOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   const { view, operatorError } = await loadCluster(ports, cluster);
   const { rollback, primary } = view.state;
   if (options.keep !== undefined) requireServer(view.spec, options.keep);
@@ -64,7 +64,6 @@ export async function run(
     await obtainConsent(ports, view, kept, options);
     await keep(ports, view, kept, options);
   }
-  return EXIT_SUCCESS;
 }
 
 function printChoices({ output }: CliPorts, view: ClusterView, evidence: string): void {
@@ -120,8 +119,7 @@ async function obtainConsent(
     ...(risks.length === 0 ? [] : [loss]),
     ...(isAnySilent ? ['Make sure that all unresponsive servers are shut down.'] : []),
   ].join(' ');
-  if (yes === true) ports.output.note(warning);
-  else await requireConfirmation(ports, { warning, expectedInput: kept.name });
+  await confirmOrWarn(ports, warning, kept.name, yes);
 }
 
 async function keep(

@@ -13,10 +13,10 @@ import { promotableStandbys } from '../../core/availability/restarts/rollout';
 import { describeSwitchoverLoss } from '../../core/availability/restarts/unreplicated';
 import { loadCluster, readActiveSpec, type LoadedCluster } from '../cluster';
 import { confirmSwitchover } from '../confirm';
-import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
 import { assertHasPrimary, submitRequest } from '../submit-request';
-import { requireServer } from '../servers';
+import { requireServer, assertNotFenced } from '../servers';
 import {
   createGracePeriodFilter,
   describeDiscardedRequest,
@@ -38,9 +38,9 @@ export async function run(
   cluster: string,
   server: string | undefined,
   options: RestartOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   const spec = await readActiveSpec(ports.connect().store, cluster);
-  if (options.cancel === true) return await cancel(ports, cluster);
+  if (options.cancel === true) return cancel(ports, cluster);
   if (server !== undefined) requireServer(spec, server);
   if (options.switchover === true) await checkSwitchover(ports, cluster, server, options);
   const id = `${ports.now().toISOString()} ${randomUUID().slice(0, 8)}`;
@@ -49,7 +49,8 @@ export async function run(
     message: `${ports.user} requested a restart of PostgreSQL on ${server ?? 'all servers'}`,
     operation: { kind: 'restart' },
     grant: (state) => {
-      assertCanRestart(state, server);
+      assertHasPrimary(state);
+      if (server !== undefined) assertNotFenced(state, server);
       const servers = restartOrder(spec, state, server);
       if (servers.length === 0) {
         throw createCommandError('Fenced', 'Cannot restart PostgreSQL: all servers are fenced.');
@@ -65,7 +66,6 @@ export async function run(
   ports.output.note(`Restarting PostgreSQL on ${servers.join(', then ')}.`);
   await waitUntilDone(ports, after, { id, servers, seconds: options.wait });
   ports.output.print(`PostgreSQL has been restarted on ${servers.join(', ')}.`);
-  return EXIT_SUCCESS;
 }
 
 /** Makes the restart a rolling update, in which the primary hands over its role first. */
@@ -100,7 +100,7 @@ async function checkSwitchover(
   await confirmSwitchover(ports, view, { target: target.name, yes });
 }
 
-async function cancel(ports: CliPorts, cluster: string): Promise<ExitCode> {
+async function cancel(ports: CliPorts, cluster: string): Promise<void> {
   const { before, after } = await submitRequest(ports, cluster, {
     verb: 'restart',
     message: `${ports.user} cancelled the restart`,
@@ -114,7 +114,6 @@ async function cancel(ports: CliPorts, cluster: string): Promise<ExitCode> {
       ? 'No restart has been requested.'
       : 'Restart cancelled. A server that has already stopped will start again.',
   );
-  return EXIT_SUCCESS;
 }
 
 /**
@@ -127,15 +126,6 @@ function restartOrder(spec: Spec, { primary, fenced }: ClusterState, server?: st
     .map(({ name }) => name)
     .filter((name) => !fenced.includes(name))
     .toSorted((a, b) => Number(a === primary) - Number(b === primary));
-}
-
-function assertCanRestart(state: ClusterState, server: string | undefined): void {
-  const { cluster, fenced } = state;
-  assertHasPrimary(state);
-  if (server !== undefined && fenced.includes(server)) {
-    const sentence = `${server} is fenced. Unfence it first: pgswarm unfence ${cluster} ${server}`;
-    throw createCommandError('Fenced', sentence);
-  }
 }
 
 async function waitUntilDone(
@@ -182,16 +172,12 @@ const isSwitchingBack = (view: ClusterView): boolean =>
 
 /** Detects a server that rolled back to its previous settings during this restart. */
 function findSettingsRollback({ servers }: ClusterView, id: string): BlockingProblem | null {
-  const [found] = servers.filter(
-    ({ report }) => report?.restartedFor === id && report.settings?.refused != null,
-  );
-  const problem = found?.report?.settings?.refused ?? null;
-  return problem === null
-    ? null
-    : {
-        ...problem,
-        message: `${found?.name ?? ''}: ${problem.message}; ${RESTART_BLOCKED_MESSAGE}`,
-      };
+  for (const { name, report } of servers) {
+    const problem = report?.restartedFor === id ? report.settings?.refused : null;
+    if (problem == null) continue;
+    return { ...problem, message: `${name}: ${problem.message}; ${RESTART_BLOCKED_MESSAGE}` };
+  }
+  return null;
 }
 
 const REPLACED: BlockingProblem = {

@@ -19,17 +19,18 @@ import {
 } from '../../core/reconcile/transitions/restore';
 import { loadCluster, readSpec, type LoadedCluster } from '../cluster';
 import { requireConfirmation } from '../confirm';
-import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { createCommandError } from '../exit';
 import { loadClusterWithReports } from '../operator/leader';
 import { type CliPorts } from '../ports';
 import { assertHasPrimary, submitRequest } from '../submit-request';
 import { parseRecoveryTargetOptions } from '../restore-target';
 import { describeOmittedLosses } from '../text/data-loss-text';
-import { addOperationInProgressHint, waitForCluster, type BlockingProblem } from '../wait';
-import { endPreview, startPreview, type PreviewCommandOptions } from './preview';
+import { type BlockingProblem, waitForOperation } from '../wait';
+import { startPreview, type PreviewCommandOptions } from './preview';
 import { findCancellation } from '../../core/reconcile/transitions/cancellation';
 import { describeIncompleteImport } from '../../core/model/import-task';
 import { buildInspectCommand } from '../../core/reconcile/transitions/inherited-passwords';
+import { cancelTask } from '../tasks';
 
 export interface RestoreOptions extends PreviewCommandOptions {
   readonly accept?: boolean;
@@ -43,23 +44,23 @@ export async function restore(
   ports: CliPorts,
   cluster: string,
   options: RestoreOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   await readSpec(ports.connect().store, cluster);
   if (options.accept === true && options.undo === true) {
     throw createCommandError('TargetInvalid', '--accept and --undo cannot be used together.');
   }
-  if (options.endPreview === true) return await endPreview(ports, cluster);
-  if (options.preview === true) return await startPreview(ports, cluster, options);
-  if (options.accept === true) return await accept(ports, cluster, options);
-  if (options.undo === true) return await undo(ports, cluster, options);
-  return await startRestore(ports, cluster, options);
+  if (options.endPreview === true) return cancelTask(ports, cluster, 'preview');
+  if (options.preview === true) return startPreview(ports, cluster, options);
+  if (options.accept === true) return accept(ports, cluster, options);
+  if (options.undo === true) return undo(ports, cluster, options);
+  return startRestore(ports, cluster, options);
 }
 
 async function startRestore(
   ports: CliPorts,
   cluster: string,
   options: RestoreOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   const { output } = ports;
   const { backup, yes, wait } = options;
   const target = parseRecoveryTargetOptions(options);
@@ -68,10 +69,8 @@ async function startRestore(
     const text = `Cannot restore ${cluster} in place: on shared storage, a failover could expose the restored data before you accept it. Create a new cluster from the backup instead (spec.bootstrap.restore).`;
     throw createCommandError('SharedStorage', text);
   }
-  if (yes !== true) {
-    const warning = `PostgreSQL will be stopped on all servers in ${cluster}. Applications will be unable to write until you accept or undo the restore. The current data will be kept in the meantime.`;
-    await requireConfirmation(ports, { warning, expectedInput: cluster });
-  }
+  const warning = `PostgreSQL will be stopped on all servers in ${cluster}. Applications will be unable to write until you accept or undo the restore. The current data will be kept in the meantime.`;
+  await requireConfirmation(ports, warning, cluster, yes);
   const by = ports.user;
   const { after } = await submitRequest(ports, cluster, {
     verb: 'restore',
@@ -88,7 +87,9 @@ async function startRestore(
     },
   });
   const id = after.restore?.wanted?.id;
-  await waitForGoal(ports, cluster, wait, {
+  await waitForOperation(ports, {
+    cluster,
+    seconds: wait,
     goalDescription: `${cluster} to be restored`,
     isReached: ({ view: { state, servers } }) => {
       const server = servers.find(({ name }) => name === state.restore?.server);
@@ -115,7 +116,6 @@ async function startRestore(
       : `The restore cannot be accepted: ${incomplete}.`,
   );
   output.print(`Undo:    pgswarm restore ${cluster} --undo`);
-  return EXIT_SUCCESS;
 }
 
 function findRestoreFailure(
@@ -154,11 +154,9 @@ async function accept(
   ports: CliPorts,
   cluster: string,
   { yes, wait }: RestoreOptions,
-): Promise<ExitCode> {
-  if (yes !== true) {
-    const warning = `The data that ${cluster} contained before the restore will be deleted from all servers. Archived WAL and backups will be kept.`;
-    await requireConfirmation(ports, { warning, expectedInput: cluster });
-  }
+): Promise<void> {
+  const warning = `The data that ${cluster} contained before the restore will be deleted from all servers. Archived WAL and backups will be kept.`;
+  await requireConfirmation(ports, warning, cluster, yes);
   const { view } = await loadClusterWithReports(ports, cluster);
   const server = view.servers.find(({ name }) => name === view.state.restore?.server);
   const progress = server?.report?.restored ?? null;
@@ -188,10 +186,9 @@ async function accept(
       `${name} has no data, and synchronous commits may wait for it. Run: pgswarm reclone ${cluster} ${name}`,
     );
   }
-  return EXIT_SUCCESS;
 }
 
-async function undo(ports: CliPorts, cluster: string, { wait }: RestoreOptions): Promise<ExitCode> {
+async function undo(ports: CliPorts, cluster: string, { wait }: RestoreOptions): Promise<void> {
   const { before, after } = await submitRequest(ports, cluster, {
     verb: 'restore',
     message: `${ports.user} undid the restore`,
@@ -207,18 +204,17 @@ async function undo(ports: CliPorts, cluster: string, { wait }: RestoreOptions):
   });
   if (before.restore === null) {
     ports.output.print(`Cluster ${cluster} has no restore to undo.`);
-    return EXIT_SUCCESS;
+    return;
   }
   if (after.restore === null) {
     ports.output.print(`Restore undone: it had not begun, so ${cluster} is unchanged.`);
-    return EXIT_SUCCESS;
+    return;
   }
   await waitForRestoreEnd(ports, after, 'undone', wait);
   const result = hasNoData((await loadCluster(ports, cluster)).view)
     ? 'has no data, as before the restore'
     : 'is running with its previous data';
   ports.output.print(`Restore undone: ${cluster} ${result}.`);
-  return EXIT_SUCCESS;
 }
 
 /** Waits until the restore has ended with this outcome and the primary accepts writes again. */
@@ -231,7 +227,9 @@ async function waitForRestoreEnd(
   const hasOutcome = ({ lastRestore }: ClusterState): boolean =>
     lastRestore?.outcome === outcome && lastRestore.id === restore?.current?.id;
   const message = `the restore was not ${outcome}, because the decision was replaced or discarded. See: pgswarm events ${cluster}`;
-  await waitForGoal(ports, cluster, seconds, {
+  await waitForOperation(ports, {
+    cluster,
+    seconds,
     goalDescription: `${cluster} to accept writes`,
     isReached: ({ view }) =>
       view.state.restore === null &&
@@ -265,25 +263,6 @@ function findStartProblem(server: ServerView): BlockingProblem | null {
   if (because !== null) return { reason: 'NoData', message: `${server.name}: ${because}` };
   const problem = server.report?.problem ?? null;
   return problem !== null && UNSTARTABLE.includes(problem.reason) ? problem : null;
-}
-
-interface RestoreGoal {
-  readonly goalDescription: string;
-  readonly isReached: (known: LoadedCluster) => boolean;
-  readonly refused: (known: LoadedCluster) => BlockingProblem | null;
-}
-
-async function waitForGoal(
-  ports: CliPorts,
-  cluster: string,
-  seconds: number,
-  goal: RestoreGoal,
-): Promise<void> {
-  try {
-    await waitForCluster(ports, { cluster, seconds, ...goal });
-  } catch (error) {
-    throw addOperationInProgressHint(error, cluster);
-  }
 }
 
 function assertCanRestore(state: ClusterState): void {

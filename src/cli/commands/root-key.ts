@@ -17,8 +17,8 @@ import { revokeAllPreviousPasswords } from '../../core/reconcile/transitions/cre
 import { findKeyRotationBlocker } from '../../core/availability/restarts/key-rotation';
 import { retryOnConflict } from '../../adapters/retry';
 import { listClusterNames, loadCluster } from '../cluster';
-import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
-import { waitForOperators } from '../operator/wait';
+import { createCommandError } from '../exit';
+import { waitForOperators, requireOperatorService, SERVICE_REMOVED } from '../operator/wait';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
 import { createProgressPrinter } from '../text/progress';
@@ -37,11 +37,10 @@ const FINISH = 'pgswarm root-key --finish';
 export async function run(
   ports: CliPorts,
   { rotate = false, finish = false, wait }: RootKeyOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   if (rotate) await startRotation(ports, wait);
   else if (finish) await finishRotation(ports, wait);
   else ports.output.print(await describeRotation(ports));
-  return EXIT_SUCCESS;
 }
 
 async function describeRotation(ports: CliPorts): Promise<string> {
@@ -58,7 +57,7 @@ async function describeRotation(ports: CliPorts): Promise<string> {
   const pending = await listPendingClusters(ports);
   return pending.length === 0
     ? `Both root keys are valid, and all clusters use the new key. After updating all clients with the new passwords, run: ${FINISH}`
-    : `Both root keys are valid. These clusters do not use the new key yet:\n${pending.map(formatPendingCluster).join('\n')}`;
+    : `Both root keys are valid. These clusters do not use the new key yet:\n${pending.join('\n')}`;
 }
 
 async function startRotation(ports: CliPorts, seconds: number): Promise<void> {
@@ -112,27 +111,23 @@ async function finishRotation(ports: CliPorts, seconds: number): Promise<void> {
   }
   const [pending] = await listPendingClusters(ports);
   if (pending !== undefined) {
-    const sentence = `Cannot finish the rotation until all clusters use the new root key. ${formatPendingCluster(pending)}`;
+    const sentence = `Cannot finish the rotation until all clusters use the new root key. ${pending}`;
     throw createCommandError('KeyNotUsed', sentence);
   }
   await awaitOperatorReplacement(ports);
   for (const cluster of await listClusterNames(ports.connect().store)) {
-    await revokeOldLogins(ports, cluster);
+    // The previous passwords are derived from the root key being retired.
+    await submitRequest(ports, cluster, {
+      verb: 'root-key',
+      message: `${ports.user} revoked the previous root key`,
+      grant: revokeAllPreviousPasswords,
+    });
   }
   output.note('Removing the previous root key from the operators, one manager at a time.');
   const only = { id: next.SecretID, name: next.SecretName };
   await changeOperators(ports, seconds, (before) => withSingleRootKey(before, only));
   output.print(
     'The previous root key has been revoked. The old keys are being removed from the servers, with the primary last. Recovery files from before the rotation contain the revoked key, so export a new one. Check progress with: pgswarm status',
-  );
-}
-
-async function requireOperatorService(ports: CliPorts): Promise<{ readonly spec: ServiceSpec }> {
-  const service = await ports.connect().installation().service();
-  if (service !== null) return service;
-  throw createCommandError(
-    'NotInstalled',
-    'pgswarm is not installed in this Swarm. Run: pgswarm install',
   );
 }
 
@@ -144,30 +139,19 @@ async function changeOperators(
   const installation = ports.connect().installation();
   const existingTaskIds = new Set((await installation.tasks()).map(({ id }) => id));
   const image = await retryOnConflict(async () => {
-    const service = await installation.service();
-    if (service === null) {
-      throw createCommandError('NotInstalled', 'The operator service no longer exists.');
-    }
+    const service = await requireOperatorService(ports, SERVICE_REMOVED);
     await installation.update(service, change(service.spec), null);
     return service.spec.TaskTemplate.ContainerSpec.Image;
   });
   await waitForOperators(ports, { seconds, existingTaskIds, isFirst: false, image });
 }
 
-interface PendingCluster {
-  readonly cluster: string;
-  readonly because: string;
-}
-
-const formatPendingCluster = ({ cluster, because }: PendingCluster): string =>
-  `${cluster}: ${because}`;
-
 /** Lists the clusters that have not switched to the new root key yet, with the reason for each. */
-async function listPendingClusters(ports: CliPorts): Promise<readonly PendingCluster[]> {
-  const pending: PendingCluster[] = [];
+async function listPendingClusters(ports: CliPorts): Promise<readonly string[]> {
+  const pending: string[] = [];
   for (const cluster of await listClusterNames(ports.connect().store)) {
     const because = await pendingReason(ports, cluster);
-    if (because !== null) pending.push({ cluster, because });
+    if (because !== null) pending.push(`${cluster}: ${because}`);
   }
   return pending;
 }
@@ -188,13 +172,13 @@ async function waitForKeyRollout(ports: CliPorts, seconds: number): Promise<void
   const sinceMs = ports.clock.monotonicMs();
   for (;;) {
     const pending = await listPendingClusters(ports).catch((error: unknown) => [
-      { cluster: 'could not check the clusters', because: errorMessage(error) },
+      `could not check the clusters: ${errorMessage(error)}`,
     ]);
     const [first] = pending;
     if (first === undefined) return;
-    show(formatPendingCluster(first));
+    show(first);
     if (ports.clock.monotonicMs() - sinceMs > seconds * 1000) {
-      const sentence = `Timed out after ${seconds} s waiting for all clusters to use the new root key. ${formatPendingCluster(first)}. The rotation continues in the background. See: pgswarm root-key`;
+      const sentence = `Timed out after ${seconds} s waiting for all clusters to use the new root key. ${first}. The rotation continues in the background. See: pgswarm root-key`;
       throw createCommandError('NotReachedInTime', sentence);
     }
     await pauseOrFail(
@@ -203,13 +187,4 @@ async function waitForKeyRollout(ports: CliPorts, seconds: number): Promise<void
       'Interrupted. The rotation continues in the background. See: pgswarm root-key',
     );
   }
-}
-
-/** Revokes the previous passwords, which are derived from the root key being retired. */
-async function revokeOldLogins(ports: CliPorts, cluster: string): Promise<void> {
-  await submitRequest(ports, cluster, {
-    verb: 'root-key',
-    message: `${ports.user} revoked the previous root key`,
-    grant: revokeAllPreviousPasswords,
-  });
 }

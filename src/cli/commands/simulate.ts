@@ -11,29 +11,30 @@ import {
   type FailureTargets,
 } from '../../core/reporting/what-if/failure-targets';
 import { predictFailureImpact } from '../../core/reporting/what-if/what-if';
-import { listClusterNames, type LoadedCluster } from '../cluster';
-import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { listClusterNames } from '../cluster';
+import { createCommandError } from '../exit';
 import { describeDrainRisk } from '../../core/reporting/doctor/other-services';
 import { warnOfOtherServices } from '../other-services';
 import { loadClusterWithReports } from '../operator/leader';
-import { serializeOutput, type OutputFormat } from '../text/output';
+import { serializeOutput, type OutputOptions } from '../text/output';
 import { type CliPorts } from '../ports';
 import { formatFailureSimulation, type ColocatedServer } from '../text/what-if-text';
 
-export interface SimulateOptions {
+export interface SimulateOptions extends OutputOptions {
   readonly lose: readonly string[];
-  readonly output?: OutputFormat;
 }
 
 export async function run(
   ports: CliPorts,
   cluster: string,
   { lose, output: format }: SimulateOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   const known = await loadClusterWithReports(ports, cluster);
   const { situation, view } = known;
   if (situation.state === null || known.operatorError !== null) {
-    throw unknownStateError(known, cluster);
+    const reason = known.operatorError ?? `the operator has not processed ${cluster} yet`;
+    const sentence = `Cannot run the simulation because the state of the servers is unknown: ${reason}`;
+    throw createCommandError('StateUnknown', sentence);
   }
   const found = resolveFailureTargets(view, lose);
   if (found.kind === 'problem') throw createCommandError('UnknownNode', found.message);
@@ -48,13 +49,6 @@ export async function run(
       : serializeOutput({ ...outcome, neighbours }, format),
   );
   await warnOfOtherServices(ports, (all) => describeDrainRisk(all, found.lost.nodes));
-  return EXIT_SUCCESS;
-}
-
-function unknownStateError({ operatorError }: LoadedCluster, cluster: string): Error {
-  const reason = operatorError ?? `the operator has not processed ${cluster} yet`;
-  const sentence = `Cannot run the simulation because the state of the servers is unknown: ${reason}`;
-  return createCommandError('StateUnknown', sentence);
 }
 
 /**

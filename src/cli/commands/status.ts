@@ -3,12 +3,12 @@ import { errorMessage, hasErrorCode } from '../../core/base/errors';
 import { serviceName } from '../../core/base/names';
 import { formatDirectReports } from '../text/direct-reports-text';
 import { listClusterNames, loadCluster, type LoadedCluster } from '../cluster';
-import { createCommandError, type ExitCode } from '../exit';
+import { createCommandError } from '../exit';
 import {
   describeMissingRecords,
   MISSING_RECORDS_REMEDY,
 } from '../../core/reporting/doctor/lost-records';
-import { serializeOutput, type OutputFormat } from '../text/output';
+import { serializeOutput, type OutputOptions } from '../text/output';
 import { type CliPorts } from '../ports';
 import { formatReplicationStatus } from '../text/replication-text';
 import { formatClusterList, formatClusterStatus, type StatusView } from '../text/status-text';
@@ -17,8 +17,7 @@ import { type Reason } from '../../core/base/reasons';
 import { findLastGitPoll } from '../operator/git-poll';
 import { printOrWatch } from '../watch';
 
-export interface StatusOptions {
-  readonly output?: OutputFormat;
+export interface StatusOptions extends OutputOptions {
   readonly watch?: boolean;
   readonly replication?: boolean;
 }
@@ -32,13 +31,10 @@ export async function run(
   ports: CliPorts,
   cluster: string | undefined,
   options: StatusOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   try {
-    const code = await printOrWatch(ports, options.watch === true, () =>
-      renderStatus(ports, cluster, options),
-    );
+    await printOrWatch(ports, options.watch === true, () => renderStatus(ports, cluster, options));
     if (cluster === undefined && options.watch !== true) await assertRecordsExist(ports, cluster);
-    return code;
   } catch (error) {
     if (hasErrorCode(error, 'UnknownCluster')) await assertRecordsExist(ports, cluster);
     const isWithoutQuorum = NO_QUORUM_CODES.some((code) => hasErrorCode(error, code));

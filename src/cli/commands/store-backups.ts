@@ -21,14 +21,14 @@ import {
   formatTable,
   type OutputFormat,
   type CliOutput,
+  type OutputOptions,
 } from '../text/output';
 import { formatByteCount } from '../text/quantity-text';
 import { type ObjectStore } from '../../adapters/stores/object-store';
 import { checkObjectStore, type StoreCheckResult } from '../../adapters/stores/store-contract';
 import { requireText } from '../../core/base/text';
 
-export interface ListOffSiteBackupsOptions {
-  readonly output?: OutputFormat;
+export interface ListOffSiteBackupsOptions extends OutputOptions {
   readonly keyFile?: string;
   readonly file?: string;
   readonly directory?: string;

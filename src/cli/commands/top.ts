@@ -1,15 +1,14 @@
 /** `pgswarm top`: shows a server's connections, its oldest transactions, and who blocks whom. */
 import { readActiveSpec, readState } from '../cluster';
-import { createCommandError, type ExitCode } from '../exit';
+import { createCommandError } from '../exit';
 import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts } from '../ports';
 import { requireServer } from '../servers';
 import { formatActivity } from '../text/activity-text';
-import { serializeOutput, type OutputFormat } from '../text/output';
+import { serializeOutput, type OutputOptions } from '../text/output';
 import { printOrWatch } from '../watch';
 
-export interface TopOptions {
-  readonly output?: OutputFormat;
+export interface TopOptions extends OutputOptions {
   readonly watch?: boolean;
 }
 
@@ -18,7 +17,7 @@ export async function run(
   cluster: string,
   chosen: string | undefined,
   { output: format, watch = false }: TopOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   const { store, operator } = ports.connect();
   const spec = await readActiveSpec(store, cluster);
   if (chosen !== undefined) requireServer(spec, chosen);
@@ -30,5 +29,5 @@ export async function run(
       ? formatActivity(server, activity)
       : serializeOutput({ server, ...activity }, format);
   };
-  return await printOrWatch(ports, watch, () => queryLeaderWithRetry(ports, read));
+  return printOrWatch(ports, watch, () => queryLeaderWithRetry(ports, read));
 }

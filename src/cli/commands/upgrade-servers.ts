@@ -5,7 +5,7 @@ import { findPrimaryServiceDrift, hasServiceDrifted } from '../../core/swarm/ser
 import { type ClusterView } from '../../core/model/situation';
 import { isClusterRunningAsDeclared } from '../../core/reporting/status';
 import { loadCluster, type LoadedCluster } from '../cluster';
-import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { createCommandError } from '../exit';
 import {
   adoptDefaultDurability,
   hasFormerDefault,
@@ -18,12 +18,7 @@ import { isNewerVersion } from '../../core/base/versions';
 import { type CliPorts } from '../ports';
 import { assertImagePostgresVersion } from '../image-version';
 import { submitRequest } from '../submit-request';
-import {
-  createGracePeriodFilter,
-  addOperationInProgressHint,
-  findBlockingCondition,
-  waitForCluster,
-} from '../wait';
+import { createGracePeriodFilter, findBlockingCondition, waitForOperation } from '../wait';
 import { getWantedImage, hasWantedImage } from '../../core/swarm/services/collation-change';
 import {
   acceptCollationChange,
@@ -42,12 +37,12 @@ export async function run(
   ports: CliPorts,
   cluster: string,
   options: UpgradeServersOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   const { output } = ports;
   const { view } = await loadCluster(ports, cluster);
-  if (options.acceptCollationChange === true) return await acceptChange(ports, view, options);
+  if (options.acceptCollationChange === true) return acceptChange(ports, view, options);
   if (view.spec.image !== null) {
-    if (options.image === undefined && (await adoptDefault(ports, view))) return EXIT_SUCCESS;
+    if (options.image === undefined && (await adoptDefault(ports, view))) return;
     const sentence = `The cluster file for ${cluster} pins the server image to ${view.spec.image}. To upgrade, change spec.image and apply the file.`;
     throw createCommandError('ImageDeclared', sentence);
   }
@@ -61,13 +56,11 @@ export async function run(
   }
   await assertImagePostgresVersion(ports, image, view.spec);
   const warning = await findBypassingClients(ports, view, view.spec);
-  if (warning !== null && options.yes !== true) {
-    await requireConfirmation(ports, { warning, expectedInput: cluster });
-  }
+  if (warning !== null) await requireConfirmation(ports, warning, cluster, options.yes);
   await adoptDefault(ports, view);
-  const before = currentServerImage(view);
+  const before = getRecordedImage(view.state, view.swarm?.services ?? [], '');
   if (
-    before !== null &&
+    before !== '' &&
     isSameImage(before, image) &&
     !view.servers.some((each) => hasServiceDrifted(each, view))
   ) {
@@ -77,11 +70,11 @@ export async function run(
         'To roll out a rebuilt image, pass the unique name from pgswarm image build to --image.',
       );
     }
-    return EXIT_SUCCESS;
+    return;
   }
   await submitRequest(ports, cluster, {
     verb: 'upgrade',
-    message: `${ports.user} requested a server upgrade from ${before ?? 'an unknown image'} to ${image}`,
+    message: `${ports.user} requested a server upgrade from ${before || 'an unknown image'} to ${image}`,
     operation: { kind: 'update' },
     grant: (state) => (state.image === image ? state : setClusterImage(state, image)),
   });
@@ -93,7 +86,6 @@ export async function run(
       ? `The standbys are running ${image}. The primary requires a manual restart (update.primary: supervised). Promote a standby, or run: pgswarm restart ${cluster} ${primary ?? ''}`
       : `The servers in ${cluster} are running ${image}.`,
   );
-  return EXIT_SUCCESS;
 }
 
 /** Continues an update that has stopped. The acceptance is valid only for that update's image. */
@@ -101,7 +93,7 @@ async function acceptChange(
   ports: CliPorts,
   view: ClusterView,
   options: UpgradeServersOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   const { cluster } = view.spec;
   const image = getWantedImage(view);
   const isPending = view.servers.some((each) => !hasWantedImage(each, view));
@@ -117,7 +109,6 @@ async function acceptChange(
   ports.output.print(
     `The update to ${image} continues. When the primary runs it, rebuild the indexes with the SQL from: pgswarm status ${cluster}`,
   );
-  return EXIT_SUCCESS;
 }
 
 /** Gives a cluster from before 0.6.0 the current default of `replication.synchronous`. */
@@ -149,30 +140,21 @@ async function isOperatorNewer(ports: CliPorts, than: string): Promise<boolean> 
   }
 }
 
-const currentServerImage = ({ state, swarm }: ClusterView): string | null => {
-  const image = getRecordedImage(state, swarm?.services ?? [], '');
-  return image === '' ? null : image;
-};
-
-async function waitUntilDone(
+function waitUntilDone(
   ports: CliPorts,
   cluster: string,
   image: string,
   seconds: number,
 ): Promise<LoadedCluster> {
   const afterGracePeriod = createGracePeriodFilter(ports);
-  try {
-    return await waitForCluster(ports, {
-      cluster,
-      seconds,
-      goalDescription: `all servers in ${cluster} to run ${image}`,
-      isReached: (loaded) => isDone(loaded, image),
-      refused: ({ status }) =>
-        afterGracePeriod(findBlockingCondition(status), status.decision.because),
-    });
-  } catch (error) {
-    throw addOperationInProgressHint(error, cluster);
-  }
+  return waitForOperation(ports, {
+    cluster,
+    seconds,
+    goalDescription: `all servers in ${cluster} to run ${image}`,
+    isReached: (loaded) => isDone(loaded, image),
+    refused: ({ status }) =>
+      afterGracePeriod(findBlockingCondition(status), status.decision.because),
+  });
 }
 
 /**

@@ -6,20 +6,22 @@ import {
   EMPTY_VALIDATION_CONTEXT,
   type ValidationContext,
 } from '../../core/reconcile/cluster-file/free-subnet';
-import { NO_CLUSTER_LABEL_VALUE } from '../../core/base/names';
-import { listExistingClusters, readFormerDefaults } from '../../operator/accept-spec';
-import { validateClusterFile, printFindings, type FileValidationResult } from '../documents';
+import {
+  validateClusterFile,
+  printFindings,
+  type FileValidationResult,
+  readValidationInputs,
+} from '../documents';
 import { EXIT_SUCCESS, EXIT_FAILURE, type ExitCode } from '../exit';
-import { serializeOutput, type OutputFormat } from '../text/output';
+import { serializeOutput, type OutputOptions } from '../text/output';
 import { type CliPorts } from '../ports';
 import { errorMessage, OperatingError } from '../../core/base/errors';
 import { type ObservedNode } from '../../core/model/observation';
 import { plannedLayout } from '../../core/reporting/what-if/quorum-loss';
 import { formatCount } from '../../core/base/plural';
 
-export interface ValidateOptions {
+export interface ValidateOptions extends OutputOptions {
   readonly file: readonly string[];
-  readonly output?: OutputFormat;
 }
 
 export async function run(ports: CliPorts, options: ValidateOptions): Promise<ExitCode> {
@@ -45,14 +47,8 @@ interface ValidationInputs {
  */
 async function loadValidationContext(ports: CliPorts): Promise<ValidationInputs> {
   try {
-    const access = ports.connect();
-    const queries = [
-      listExistingClusters(access.store),
-      access.observe(NO_CLUSTER_LABEL_VALUE),
-      readFormerDefaults(access.store),
-    ] as const;
-    const [others, swarm, formerDefaults] = await Promise.all(queries);
-    return { others, context: { ...swarm, formerDefaults }, nodes: swarm.nodes };
+    const inputs = await readValidationInputs(ports);
+    return { ...inputs, nodes: inputs.context.nodes };
   } catch (error) {
     if (!(error instanceof OperatingError) || error.code !== 'DockerUnreachable') {
       ports.output.note(

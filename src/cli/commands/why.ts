@@ -9,20 +9,16 @@ import { formatDuration } from '../../core/base/quantities';
 import { describeStep } from '../../core/model/steps';
 import { type Reason } from '../../core/base/reasons';
 import { loadCluster, type LoadedCluster } from '../cluster';
-import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { formatFailedCondition } from '../text/condition-text';
-import { wrapText, serializeOutput, type OutputFormat, type CliOutput } from '../text/output';
+import { wrapText, serializeOutput, type CliOutput, type OutputOptions } from '../text/output';
 import { type CliPorts } from '../ports';
-
-export interface WhyCommandOptions {
-  readonly output?: OutputFormat;
-}
+import { formatEligibility } from '../text/what-if-text';
 
 export async function run(
   ports: CliPorts,
   cluster: string,
-  { output: format }: WhyCommandOptions = {},
-): Promise<ExitCode> {
+  { output: format }: OutputOptions = {},
+): Promise<void> {
   const first = await loadCluster(ports, cluster);
   // The record and the reports are read concurrently, so the reports can be one revision ahead.
   const isRacing = decide(first.situation).rule === 'rollback-catch-up';
@@ -30,12 +26,14 @@ export async function run(
   const { output } = ports;
   if (format === undefined) printExplanation(loaded, output);
   else output.print(serializeOutput(buildExplanation(loaded), format));
-  return EXIT_SUCCESS;
 }
 
 export function printExplanation(loaded: LoadedCluster, output: CliOutput): void {
   output.print(output.paint('strong', wrapText('Eligible for switchover:', 0)));
-  for (const line of serverLines(loaded, output)) output.print(line);
+  for (const { name, eligible, because } of loaded.status.servers) {
+    const isEligible = name === loaded.status.primary ? null : eligible;
+    output.print(formatEligibility(name, isEligible, because, output.paint));
+  }
   for (const line of failoverLines(loaded, output)) output.print(line);
   output.print('');
   for (const line of decisionLines(loaded, output)) output.print(line);
@@ -64,37 +62,24 @@ function buildExplanation({ situation, view, status, operatorError }: LoadedClus
   };
 }
 
-function serverLines({ status }: LoadedCluster, { paint }: CliOutput): readonly string[] {
-  return status.servers.map(({ name, eligible, because }) => {
-    const isPrimary = name === status.primary;
-    const answer = isPrimary
-      ? paint('dim', '—')
-      : eligible
-        ? paint('good', 'yes')
-        : paint('warn', 'no');
-    return `  ${name}  ${answer}  ${wrapText(because, name.length + 9).trimStart()}`;
-  });
-}
-
 /** Lists the failover candidates, best first, then the rejected servers with their reasons. */
 function failoverLines(loaded: LoadedCluster, { paint }: CliOutput): readonly string[] {
   const { view } = loaded;
   const { state } = view;
   if (state.primary === null || view.servers.length < 2) return [];
   const { eligible, rejected } = evaluateFailoverCandidates(view);
-  const row = (name: string, answer: string, because: string): string =>
-    `  ${name}  ${answer}  ${wrapText(because, name.length + 9).trimStart()}`;
   return [
     '',
     paint('strong', wrapText(`Eligible for failover if ${state.primary} fails:`, 0)),
     ...eligible.map(({ server, receivedLsn, priority }, index) =>
-      row(
+      formatEligibility(
         server.name,
-        paint('good', 'yes'),
+        true,
         `${index === 0 ? 'best candidate' : `ranked after ${eligible[index - 1]?.server.name ?? ''}`}: received WAL up to ${receivedLsn}, priority ${priority}`,
+        paint,
       ),
     ),
-    ...rejected.map(({ server, because }) => row(server, paint('warn', 'no'), because)),
+    ...rejected.map(({ server, because }) => formatEligibility(server, false, because, paint)),
     ...leaseLines(loaded).map((line) => wrapText(line, 2)),
   ];
 }

@@ -11,7 +11,7 @@ import { type Duplex } from 'node:stream';
 import { gunzipSync } from 'node:zlib';
 import { text as readText } from 'node:stream/consumers';
 import { createTimeoutSignal } from '../../adapters/timeout';
-import { errorMessage, OperatingError } from '../../core/base/errors';
+import { errorMessage, OperatingError, nullOnErrorCode } from '../../core/base/errors';
 import { type HistoryEntry } from '../../core/reconcile/history';
 import { OPERATOR_SOCKET } from '../../core/base/names';
 import { type ClusterStatusResponse } from '../../operator/operator';
@@ -70,7 +70,11 @@ export function createOperatorClient(tunnel: Tunnel): OperatorClient {
       return (answer as { readonly pem: string }).pem;
     },
     nextRootKey: async () => ((await get('/v1/next-root-key')) as { readonly id: string }).id,
-    version: async () => await getVersion(get),
+    version: async () => {
+      // An operator may be too old to have the route.
+      const answer = await get('/v1/version').catch(nullOnErrorCode('UnknownQuestion'));
+      return answer === null ? null : (answer as { readonly version: string }).version;
+    },
     git: async () => ((await get('/v1/git')) as { readonly git: GitPollStatus | null }).git,
     overlayFaults: async () =>
       ((await get('/v1/overlay')) as { readonly faults: readonly OverlayFault[] }).faults,
@@ -82,16 +86,6 @@ export function createOperatorClient(tunnel: Tunnel): OperatorClient {
 
 const unpackRecording = (packed: string): unknown =>
   JSON.parse(gunzipSync(Buffer.from(packed, 'base64')).toString());
-
-/** Returns null if the operator is too old to have the route. */
-async function getVersion(get: (path: string) => Promise<unknown>): Promise<string | null> {
-  try {
-    return ((await get('/v1/version')) as { readonly version: string }).version;
-  } catch (error) {
-    if (error instanceof OperatingError && error.code === 'UnknownQuestion') return null;
-    throw error;
-  }
-}
 
 /** Sends one GET request over a dedicated connection, then closes the connection. */
 export async function getJson(connection: Duplex, path: string): Promise<unknown> {

@@ -29,7 +29,9 @@ export async function showDockerProgress(
   let outputLines: readonly string[] = [];
   for await (const message of messages) {
     if (message.error !== undefined) {
-      throw reportFailure(ports, attempt, { step, outputLines, ...message });
+      for (const line of outputLines) ports.output.note(`  ${line.trimEnd()}`);
+      const why = describeFailure(message.error, step, outputLines);
+      throw createCommandError('DockerFailed', `Could not ${attempt}: ${why}`);
     }
     const next = parseBuildStep(message);
     step = next ?? step;
@@ -47,24 +49,17 @@ function withLines(outputLines: readonly string[], text = ''): readonly string[]
   return [...outputLines, ...lines].slice(-MAX_OUTPUT_LINES);
 }
 
-interface Failure {
-  readonly step: string | null;
-  readonly outputLines: readonly string[];
-  readonly error?: string;
-}
-
-function reportFailure({ output }: CliPorts, attempt: string, failure: Failure): Error {
-  const { step, outputLines, error = '' } = failure;
-  for (const line of outputLines) output.note(`  ${line.trimEnd()}`);
+function describeFailure(
+  error: string,
+  step: string | null,
+  outputLines: readonly string[],
+): string {
   // Docker's error repeats the step's command, which can be very long. Keep only the exit code.
   const code = /returned a non-zero code: (\d+)/.exec(error)?.[1];
   const why = code === undefined ? error : `${step ?? 'a step'} failed with exit code ${code}`;
   const all = [...outputLines, error].join('\n');
   const hint = HINTS.find(([pattern]) => pattern.test(all))?.[1] ?? '';
-  return createCommandError(
-    'DockerFailed',
-    `Could not ${attempt}: ${why.replace(/\.?$/, '.')}${hint}`,
-  );
+  return why.replace(/\.?$/, '.') + hint;
 }
 
 /** Hints for common Docker errors. */

@@ -18,7 +18,7 @@ import { type ServiceResponse } from '../../adapters/swarm/responses';
 import { collectDirectReports } from './direct-reports';
 import { DockerExec } from './docker-exec';
 import { createOperatorClient } from './client';
-import { type SupportBundleQuery, type LogOptions, type SwarmConnection } from '../ports';
+import { type LogOptions, type SwarmConnection } from '../ports';
 
 /** `--move-swarm-lead` demotes a manager for a few seconds, and rejoining can take 30 more. */
 const DEMOTION_WAIT_MS = 60_000;
@@ -36,7 +36,7 @@ export function connectToSwarm(endpoint = findDockerEndpoint()): SwarmConnection
     deployedClusters: () => listDeployedClusters(docker),
     operatorImage: () => imageOfOperator(docker),
     serviceLog: (service, options) => serviceLog(docker, service, options),
-    facts: (cluster) => Promise.resolve(supportBundleQueries(docker, cluster)),
+    facts: (cluster) => supportBundleQueries(docker, cluster),
     collectDiagnostics: () => collectSwarmDiagnostics(docker),
     workloads: () => listWorkloads(docker),
     createSecret: (name, value) => createSecret(docker, name, value),
@@ -52,24 +52,24 @@ const connectToDaemon = (address: string): Docker =>
   new Docker(findDockerEndpoint({ ...process.env, DOCKER_HOST: address }));
 
 /** Lists the Docker queries for a support bundle. Unrelated services are excluded for privacy. */
-function supportBundleQueries(docker: Docker, cluster: string): readonly SupportBundleQuery[] {
+function supportBundleQueries(
+  docker: Docker,
+  cluster: string,
+): ReturnType<SwarmConnection['facts']> {
   const ofCluster = { filters: { label: [`${CLUSTER_LABEL}=${cluster}`] } };
   const ofOperator = { filters: { name: [OPERATOR_SERVICE] } };
   const createQuery = (path: string, query?: object) => (): Promise<unknown> =>
     docker.get(path, query === undefined ? {} : { query: { ...query } });
-  return [
-    { name: 'version', collect: createQuery('/version') },
-    { name: 'info', collect: createQuery('/info') },
-    { name: 'nodes', collect: createQuery('/nodes') },
-    { name: 'services', collect: createQuery('/services', ofCluster) },
-    { name: 'tasks', collect: createQuery('/tasks', ofCluster) },
-    { name: 'networks', collect: createQuery('/networks', ofCluster) },
-    { name: 'operator-service', collect: createQuery('/services', ofOperator) },
-    {
-      name: 'operator-tasks',
-      collect: createQuery('/tasks', { filters: { service: [OPERATOR_SERVICE] } }),
-    },
-  ];
+  return {
+    version: createQuery('/version'),
+    info: createQuery('/info'),
+    nodes: createQuery('/nodes'),
+    services: createQuery('/services', ofCluster),
+    tasks: createQuery('/tasks', ofCluster),
+    networks: createQuery('/networks', ofCluster),
+    'operator-service': createQuery('/services', ofOperator),
+    'operator-tasks': createQuery('/tasks', { filters: { service: [OPERATOR_SERVICE] } }),
+  };
 }
 
 async function createSecret(docker: Docker, name: string, value: string): Promise<void> {

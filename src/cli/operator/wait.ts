@@ -6,11 +6,12 @@ import {
   getRolloutProgress,
   findTaskError,
   type RolloutProgress,
+  type OperatorServiceState,
 } from '../../core/swarm/installation/progress';
 import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
 import { createProgressPrinter } from '../text/progress';
-import { createGracePeriodFilter } from '../wait';
+import { createGracePeriodFilter, createStabilityCheck } from '../wait';
 import { pauseOrFail } from '../pause';
 
 export interface RolloutWaitOptions {
@@ -38,13 +39,12 @@ export async function waitForOperators(ports: CliPorts, wait: RolloutWaitOptions
   const startedMs = clock.monotonicMs();
   const show = createProgressPrinter(ports);
   const afterGracePeriod = createGracePeriodFilter(ports);
-  let runningSinceMs: number | null = null;
+  const isStable = createStabilityCheck(ports, STABILITY_PERIOD_MS);
   for (;;) {
     const { progress, taskError } = await pollRollout(ports, wait);
     const nowMs = clock.monotonicMs();
     if (progress.kind === 'stopped') throw rolloutStoppedError(progress, taskError, wait);
-    runningSinceMs = progress.kind === 'running' ? (runningSinceMs ?? nowMs) : null;
-    if (runningSinceMs !== null && nowMs - runningSinceMs >= STABILITY_PERIOD_MS) return;
+    if (isStable(progress.kind === 'running')) return;
     show(progress.sentence);
     const refused =
       taskError === null ? null : ({ reason: 'OperatorsFail', message: taskError } as const);
@@ -60,6 +60,18 @@ export async function waitForOperators(ports: CliPorts, wait: RolloutWaitOptions
   }
 }
 
+export const SERVICE_REMOVED = 'The operator service no longer exists.';
+
+/** Reads the operator service. If there is none, fails with the message `absence`. */
+export async function requireOperatorService(
+  { connect }: CliPorts,
+  absence = 'pgswarm is not installed in this Swarm. Run: pgswarm install',
+): Promise<OperatorServiceState> {
+  const service = await connect().installation().service();
+  if (service === null) throw createCommandError('NotInstalled', absence);
+  return service;
+}
+
 interface RolloutSnapshot {
   readonly progress: RolloutProgress;
   /** The task error that is blocking the rollout, if any. */
@@ -72,10 +84,7 @@ async function pollRollout(
 ): Promise<RolloutSnapshot> {
   const installation = ports.connect().installation();
   try {
-    const service = await installation.service();
-    if (service === null) {
-      throw createCommandError('NotInstalled', 'The operator service no longer exists.');
-    }
+    const service = await requireOperatorService(ports, SERVICE_REMOVED);
     const tasks = await installation.tasks();
     const progress = getRolloutProgress(service, tasks);
     if (progress.kind === 'stopped') {

@@ -36,6 +36,7 @@ import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
 import { readOperatorFile, readOperatorRootKey } from './key-access';
 import { readLocalFile } from './local-files';
+import { requireOperatorService } from '../operator/wait';
 
 /**
  * Collects the data to store in a recovery file. `included` lists additional secrets, each in the
@@ -49,11 +50,7 @@ export async function collectRecoveryContents(
   const installation = access.installation();
   // The clusters are read before the service, which therefore has every key that they use.
   const clusters = await collectClusters(access.store);
-  const service = await installation.service();
-  if (service === null) {
-    throw createCommandError('NotInstalled', 'pgswarm is not installed in this Swarm.');
-  }
-  const { spec } = service;
+  const { spec } = await requireOperatorService(ports, 'pgswarm is not installed in this Swarm.');
   const rootKey = await readActiveRootKey(ports, spec, clusters);
   const names = Object.keys(await installation.secrets());
   const mtu = await installation.networkMtu();

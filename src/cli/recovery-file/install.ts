@@ -21,7 +21,7 @@ import {
 } from '../../core/swarm/services/image-name';
 import { runInstall, type InstallOptions } from '../commands/install';
 import { provideLocalImage } from '../missing-image';
-import { createCommandError, type ExitCode } from '../exit';
+import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
 import { readOperatorRootKey, requireSecureConnection, type KeyAccessOptions } from './key-access';
 import { openRecoveryFile } from './local-files';
@@ -33,7 +33,7 @@ export interface RecoveryInstallOptions extends InstallOptions, KeyAccessOptions
 export async function run(
   ports: CliPorts,
   { recoveryFile, passphraseFile, allowInsecureConnection, ...options }: RecoveryInstallOptions,
-): Promise<ExitCode> {
+): Promise<void> {
   if (recoveryFile === undefined) {
     throw createCommandError('ChoiceRefused', '--passphrase-file requires --recovery-file.');
   }
@@ -53,9 +53,8 @@ export async function run(
     if (existing.includes(name)) ports.output.note(`Keeping the existing Docker secret ${name}.`);
     else await installation.importSecret(name, data);
   }
-  const code = await runInstall(ports, chosen);
-  printNextSteps(ports, contents, { recoveryFile, existing });
-  return code;
+  await runInstall(ports, chosen);
+  printNextSteps(ports, contents, recoveryFile, existing);
 }
 
 async function requireSameRootKey(
@@ -125,10 +124,8 @@ async function importIdentity(
 function printNextSteps(
   { output }: CliPorts,
   { clusters, secrets, exportedAt }: RecoveryFileContents,
-  {
-    recoveryFile,
-    existing,
-  }: { readonly recoveryFile: string; readonly existing: readonly string[] },
+  recoveryFile: string,
+  existing: readonly string[],
 ): void {
   output.print(`Installed the recovery file that was exported at ${exportedAt}.`);
   const missing = describeMissingSecrets(clusters, [...existing, ...Object.keys(secrets)]);

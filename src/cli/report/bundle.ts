@@ -10,13 +10,12 @@ import { readSpec, readState, loadCluster, type LoadedCluster } from '../cluster
 import { printExplanation } from '../commands/why';
 import { loadEventHistory } from '../history';
 import { readServiceLog } from '../operator/log-stream';
-import { formatJson, plainTextStyler, serializeOutput, type CliOutput } from '../text/output';
+import { formatJson, plainTextStyler, serializeOutput } from '../text/output';
 import { type CliPorts } from '../ports';
 import { formatClusterStatus } from '../text/status-text';
 import { version } from '../../adapters/version';
 import { hideApplicationData, hideApplicationDataInLog } from './application-data';
 import { redactText, redactValue } from './redact';
-import { type TarFile } from './tar';
 import { encodeObservation } from '../../adapters/control/codec';
 import { encodeSpecRecord } from '../../adapters/stored/spec-record';
 import { encodeStateRecord } from '../../adapters/stored/state-record';
@@ -27,7 +26,7 @@ interface BundleEntry {
 }
 
 export interface SupportBundle {
-  readonly files: readonly TarFile[];
+  readonly files: readonly { readonly path: string; readonly text: string }[];
   /** The files that could not be collected, each with the reason. */
   readonly missing: readonly string[];
 }
@@ -46,11 +45,8 @@ export async function collectSupportBundle(
   const collected = await Promise.all(
     (await listBundleEntries(ports, cluster, includesData)).map(async ({ path, collect }) => {
       try {
-        return {
-          path,
-          text: serializeEntry(path, redactValue(await collect(), known)),
-          problem: null,
-        };
+        const text = serializeEntry(path, redactValue(await collect(), known));
+        return { path, text, problem: null };
       } catch (error) {
         const problem = redactText(errorMessage(error), known);
         return { path, text: `${problem}\n`, problem };
@@ -115,7 +111,7 @@ async function listBundleEntries(
     const lines = await readServiceLog(ports, service, LOG_LINES);
     return (includesData ? lines : lines.map(hideApplicationDataInLog)).join('\n');
   };
-  const facts = await access.facts(cluster);
+  const facts = Object.entries(access.facts(cluster));
   const services = (await unlessTransient(() => access.observe(cluster)))?.services ?? [];
   const endpoints = services.map(({ name }) => name).filter(isEndpointService);
   return [
@@ -139,7 +135,7 @@ async function listBundleEntries(
       })),
     ),
     bundleEntry(RECORDINGS, async () => filter(await access.operator.recordings(cluster))),
-    ...facts.map(({ name, collect }) => bundleEntry(`docker/${name}.json`, collect)),
+    ...facts.map(([name, collect]) => bundleEntry(`docker/${name}.json`, collect)),
     ...(record?.spec.servers ?? []).map(({ name }) =>
       bundleEntry(`logs/${name}.log`, log(serviceName(cluster, name))),
     ),
@@ -183,15 +179,7 @@ function once<T>(query: () => Promise<T>): () => Promise<T> {
 function formatExplanation(ports: CliPorts, loaded: LoadedCluster): string {
   const lines: string[] = [];
   const keep = (text: string): void => void lines.push(text);
-  const output: CliOutput = {
-    ...ports.output,
-    isTerminal: false,
-    print: keep,
-    note: keep,
-    redraw: keep,
-    paint: plainTextStyler,
-  };
-  printExplanation(loaded, output);
+  printExplanation(loaded, { ...ports.output, print: keep, note: keep, paint: plainTextStyler });
   return lines.join('\n');
 }
 

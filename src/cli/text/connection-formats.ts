@@ -60,15 +60,8 @@ function jdbc(parts: ConnectionParameters): string {
   return `jdbc:postgresql://${place}?${query.toString()}`;
 }
 
-function npgsql({
-  owner,
-  password,
-  database,
-  hosts,
-  role,
-  isOneAddress,
-  tls,
-}: ConnectionParameters): string {
+function npgsql(parts: ConnectionParameters): string {
+  const { owner, password, database, hosts, role, isOneAddress, tls } = parts;
   const target = role === 'rw' ? 'primary' : 'prefer-standby';
   return [
     `Host=${hosts.join(',')}`,
@@ -114,19 +107,10 @@ function django(parts: ConnectionParameters): string {
   ].join('\n');
 }
 
-function splitHostsAndPorts({ hosts }: ConnectionParameters): {
-  readonly hosts: string;
-  readonly ports: string;
-} {
-  const places = hosts.map((place) => {
-    const colon = place.lastIndexOf(':');
-    return { host: place.slice(0, colon), port: place.slice(colon + 1) };
-  });
-  return {
-    hosts: places.map(({ host }) => host).join(','),
-    ports: places.map(({ port }) => port).join(','),
-  };
-}
+const splitHostsAndPorts = ({ hosts }: ConnectionParameters) => ({
+  hosts: hosts.map((place) => place.slice(0, place.lastIndexOf(':'))).join(','),
+  ports: hosts.map((place) => place.slice(place.lastIndexOf(':') + 1)).join(','),
+});
 
 /** Quotes an Npgsql value if necessary, since a database name can contain any character. */
 const quoteNpgsqlValue = (text: string): string =>

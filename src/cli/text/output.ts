@@ -182,6 +182,10 @@ Object.assign(NO_BORDERS, { mid: '', 'mid-mid': '', middle: '' });
 /** The values of the `-o` option. */
 export type OutputFormat = 'json' | 'yaml';
 
+export interface OutputOptions {
+  readonly output?: OutputFormat;
+}
+
 export const serializeOutput = (value: unknown, format: OutputFormat): string =>
   format === 'json' ? formatJson(value) : dump(JSON.parse(formatJson(value))).trimEnd();
 

@@ -65,9 +65,12 @@ const delayText = (delayMs: number | null): string => {
   return delayMs < 1000 ? `${delayMs.toFixed(1)} ms` : `${(delayMs / 1000).toFixed(1)} s`;
 };
 
-function remarks(standbys: readonly ServerStatus[]): readonly string[] {
-  const held = standbys.flatMap(({ name, replayHeldBy }) =>
+export const describeBlockedReplay = (servers: readonly ServerStatus[]): readonly string[] =>
+  servers.flatMap(({ name, replayHeldBy }) =>
     replayHeldBy === undefined ? [] : [`WAL replay on ${name} is blocked: ${replayHeldBy}`],
   );
+
+function remarks(standbys: readonly ServerStatus[]): readonly string[] {
+  const held = describeBlockedReplay(standbys);
   return held.length === 0 ? [] : ['', ...held.map((line) => wrapText(line, 2).trimStart())];
 }

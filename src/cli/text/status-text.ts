@@ -25,6 +25,7 @@ import { formatCount } from '../../core/base/plural';
 import { formatImport } from './import-text';
 import { formatMajorUpgrade } from './major-upgrade-text';
 import { formatOperations } from './operation-text';
+import { describeBlockedReplay } from './replication-text';
 
 export interface StatusView {
   readonly status: ClusterStatus;
@@ -67,7 +68,7 @@ const paragraph = (lines: readonly string[]): readonly string[] =>
 function remarks(status: ClusterStatus, now: Date): readonly string[] {
   const { cluster, pause, request, synchronous, rehearsalUnderWay, lastDrill } = status;
   return [
-    ...endpointText(status),
+    ...(status.endpoints.length === 0 ? [] : [`endpoint: ${status.endpoints.join(', ')}`]),
     ...sourceText(status, now),
     ...versionText(status),
     ...upgradeText(status),
@@ -79,13 +80,13 @@ function remarks(status: ClusterStatus, now: Date): readonly string[] {
     ...(request === null ? [] : [requestText(request, now)]),
     ...(synchronous === null ? [] : [synchronousText(synchronous)]),
     ...upstreamText(status),
-    ...blockedReplayText(status),
+    ...describeBlockedReplay(status.servers),
     ...connectionsText(status),
     ...endpointLoadText(status),
     ...swarmLeadText(status),
     ...recoveryText(status, now),
     ...archivesText(status),
-    ...offSiteText(status),
+    ...(status.offSite === undefined ? [] : [`off-site: ${formatOffSiteSummary(status.offSite)}`]),
     ...subscriptionsText(status),
     ...(status.unsafeSlots ?? []).map(
       ({ name, missingOn }) =>
@@ -96,9 +97,6 @@ function remarks(status: ClusterStatus, now: Date): readonly string[] {
     ...(lastDrill === null ? [] : [drillText(lastDrill, now)]),
   ];
 }
-
-const endpointText = ({ endpoints }: ClusterStatus): readonly string[] =>
-  endpoints.length === 0 ? [] : [`endpoint: ${endpoints.join(', ')}`];
 
 const endpointLoadText = ({ endpointStatuses = [] }: ClusterStatus): readonly string[] =>
   endpointStatuses.flatMap(({ load, ...endpoint }) =>
@@ -114,11 +112,6 @@ const upstreamText = ({ servers }: ClusterStatus): readonly string[] =>
     const why = follows.because === undefined ? '' : ` temporarily: ${follows.because}`;
     return [`${name} replicates from ${follows.server}${why}`];
   });
-
-const blockedReplayText = ({ servers }: ClusterStatus): readonly string[] =>
-  servers.flatMap(({ name, replayHeldBy }) =>
-    replayHeldBy === undefined ? [] : [`WAL replay on ${name} is blocked: ${replayHeldBy}`],
-  );
 
 /** Connection usage is shown once it reaches this fraction of a server's limit. */
 const CONNECTION_USAGE_THRESHOLD = 0.9;
@@ -255,10 +248,6 @@ function listIncompleteArchives(servers: ClusterStatus['servers']): readonly str
       ? name
       : [];
   });
-}
-
-function offSiteText({ offSite }: ClusterStatus): readonly string[] {
-  return offSite === undefined ? [] : [`off-site: ${formatOffSiteSummary(offSite)}`];
 }
 
 /**

@@ -71,12 +71,22 @@ function decisionLines({ story }: FailurePrediction, ports: CliPorts): readonly 
   ]);
 }
 
+/** Formats whether a server can be promoted. `isEligible` is null for the primary. */
+export function formatEligibility(
+  server: string,
+  isEligible: boolean | null,
+  because: string,
+  paint: TextStyler,
+): string {
+  const verdict = isEligible === true ? paint('good', 'yes') : paint('warn', 'no');
+  const answer = isEligible === null ? paint('dim', '—') : verdict;
+  return `  ${server}  ${answer}  ${wrapText(because, server.length + 9).trimStart()}`;
+}
+
 function candidateLines({ candidates }: FailurePrediction, paint: TextStyler): readonly string[] {
   if (candidates.length === 0) return [];
-  const row = ({ server, isFit, because }: CandidateEligibility): string => {
-    const answer = isFit ? paint('good', 'yes') : paint('warn', 'no');
-    return `  ${server}  ${answer}  ${wrapText(because, server.length + 9).trimStart()}`;
-  };
+  const row = ({ server, isFit, because }: CandidateEligibility): string =>
+    formatEligibility(server, isFit, because, paint);
   return ['', paint('strong', 'Eligible for failover:'), ...candidates.map(row)];
 }
 

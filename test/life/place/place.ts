@@ -396,7 +396,7 @@ export class Place {
         observe: () => this.swarm.observe(),
         operatorImage: () => Promise.resolve(IMAGE),
         serviceLog: never,
-        facts: () => Promise.resolve([]),
+        facts: () => ({}),
         collectDiagnostics: never,
         workloads: () => Promise.resolve({ services: [], tasks: [] }),
         readOutput: never,

@@ -33,7 +33,7 @@ describe('the first installation', () => {
     // A real build needs the compiled program. cli-image.test.ts covers it.
     stub(IMAGE_SUBCOMMANDS, 'build').callsFake(() => {
       local.images[DEFAULT] = image('built');
-      return Promise.resolve(0);
+      return Promise.resolve();
     });
   });
   afterEach(() => {

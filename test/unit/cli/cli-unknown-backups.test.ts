@@ -42,7 +42,7 @@ describe('commands that depend on server reports', () => {
   it('use the reports once an operator leader responds', async () => {
     const { ports, query, output } = await connect();
     query.onFirstCall().rejects(NO_LEADER);
-    expect(await commands.backups(ports)).to.equal(0);
+    await commands.backups(ports);
     expect(output.text()).to.match(/^Cluster \S+ has no backups\./);
     expect(await commands.load(ports).catch(errorMessage)).to.include(`${ID} does not exist`);
   });

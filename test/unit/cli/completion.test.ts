@@ -52,7 +52,7 @@ describe('completion', () => {
   for (const [line, expected] of rows) {
     it(`pgswarm ${line}`, async () => {
       const found = await completeCommandLine(program, line.split(' '), names);
-      const given = found.kind === 'files' ? 'files' : found.candidates.map(({ text }) => text);
+      const given = found === 'files' ? found : found.map(({ text }) => text);
       expect(given).to.deep.equal(expected);
     });
   }

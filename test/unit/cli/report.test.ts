@@ -11,7 +11,8 @@ import { expect } from 'chai';
 import { runCli } from '../../../src/cli/main';
 import { hideApplicationData } from '../../../src/cli/report/application-data';
 import { redactText, redactValue } from '../../../src/cli/report/redact';
-import { createTarArchive } from '../../../src/cli/report/tar';
+import { createTarStream } from '../../../src/adapters/files/tar';
+import { buffer } from 'node:stream/consumers';
 import { type ClusterSnapshot } from '../../../src/core/model/situation';
 import { portsOf, recordingOutput, running, world, type World } from '../../support/cli-ports';
 import { spec, withReport, withState } from '../../support/world';
@@ -195,9 +196,11 @@ describe('a tar archive', () => {
   it('can be read by tar for any file size', async () => {
     const files = [0, 1, 511, 512, 513].map((length) => ({
       path: `a/${length}`,
-      text: 'x'.repeat(length),
+      content: Buffer.from('x'.repeat(length)),
+      mode: 0o600,
+      modifiedAt: new Date(0),
     }));
-    const packed = await createTarArchive(files, new Date(0));
+    const packed = await buffer(createTarStream(files));
     const listed = execFileSync('tar', ['tvf', '-'], { input: packed }).toString();
     for (const length of [0, 1, 511, 512, 513]) {
       expect(listed).to.match(new RegExp(`\\s${length} 1970-01-01.* a/${length}\\n`));
