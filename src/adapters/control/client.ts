@@ -23,6 +23,8 @@ import {
 import { SignedHttpClient, type SignedRequestOptions, type SignedResponse } from './signed-client';
 import { type SigningKeys } from './signing';
 import { assignmentDigest, decodeHeartbeatResponse, encodeReport } from './codec';
+import { NOT_LEADER } from './json-http';
+import { ASSIGNMENT_WATCH_API_PATH, HEARTBEAT_API_PATH } from './server';
 
 export interface ControlResponse extends HeartbeatResponse {
   /** Identifies the assignment in watch requests, so that the leader can detect a change. */
@@ -65,14 +67,12 @@ export interface ControlClientOptions {
   readonly timeouts?: LeaderRequestTimeouts;
 }
 
-const HEARTBEAT_PATH = '/v1/heartbeat';
-const WATCH_PATH = '/v1/watch';
 const DEFAULT_TIMEOUTS: LeaderRequestTimeouts = {
   broadcastDelayMs: HEARTBEAT_TIMEOUT_MS,
   totalMs: HEARTBEAT_RESPONSE_MAX_AGE_MS,
 };
 const OK = 200;
-const NOT_LEADER = 421;
+
 /**
  * Extra time to wait for a watch response, in addition to the leader's ASSIGNMENT_POLL_TIMEOUT_MS.
  */
@@ -94,7 +94,7 @@ export class ControlClient implements ControlClientPort {
 
   async sendHeartbeat(report: Report): Promise<ControlResponse> {
     const body = await this.#requestLeader({
-      path: HEARTBEAT_PATH,
+      path: HEARTBEAT_API_PATH,
       body: JSON.stringify(encodeReport(report)),
       timeoutMs: this.#timeouts.totalMs,
     });
@@ -107,14 +107,11 @@ export class ControlClient implements ControlClientPort {
   ): Promise<ControlResponse | null> {
     const leader = this.#leader;
     if (leader === null) {
-      throw new OperatingError(
-        'transient',
-        'NoLeader',
-        'the address of the operator leader is not known',
-      );
+      const message = 'the address of the operator leader is not known';
+      throw new OperatingError('transient', 'NoLeader', message);
     }
     const answer = await this.#exchange.request(leader, {
-      path: WATCH_PATH,
+      path: ASSIGNMENT_WATCH_API_PATH,
       body: JSON.stringify(request),
       timeoutMs: ASSIGNMENT_POLL_TIMEOUT_MS + WATCH_MARGIN_MS,
       signal,

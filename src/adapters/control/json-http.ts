@@ -8,6 +8,9 @@ import { type Log } from '../log';
 /** The maximum request body size. It is large enough for any report or spec. */
 const BODY_BYTES_MAX = 1024 * 1024;
 
+/** The status with which an operator that is not the leader redirects a request. */
+export const NOT_LEADER = 421;
+
 export interface JsonResponse {
   readonly status: number;
   /** The response body, serialized as JSON. */
@@ -99,21 +102,25 @@ export function parseRequestUrl({ url = '/' }: IncomingMessage): URL {
   throw new OperatingError('refused', 'PathUnreadable', text);
 }
 
-export async function readRequestBody(
-  request: IncomingMessage,
-  bytesMax = BODY_BYTES_MAX,
+/** Reads a request or a response. Throws the error from `tooLarge` if the body exceeds `bytesMax`. */
+export async function readBody(
+  message: IncomingMessage,
+  bytesMax: number,
+  tooLarge: () => Error,
 ): Promise<string> {
   const parts: Buffer[] = [];
   let bytes = 0;
-  for await (const part of request as AsyncIterable<Buffer>) {
+  for await (const part of message as AsyncIterable<Buffer>) {
     bytes += part.length;
-    if (bytes > bytesMax) {
-      const text = `The request body exceeds the limit of ${bytesMax} bytes.`;
-      throw new OperatingError('refused', 'BodyTooLarge', text);
-    }
+    if (bytes > bytesMax) throw tooLarge();
     parts.push(part);
   }
   return Buffer.concat(parts).toString('utf8');
+}
+
+export function readRequestBody(request: IncomingMessage, max = BODY_BYTES_MAX): Promise<string> {
+  const text = `The request body exceeds the limit of ${max} bytes.`;
+  return readBody(request, max, () => new OperatingError('refused', 'BodyTooLarge', text));
 }
 
 export function parseJsonBody(text: string): unknown {

@@ -11,6 +11,7 @@ import { OPERATOR_SOCKET } from '../../core/base/names';
 import { type NotLeaderResponse } from '../../core/model/protocol';
 import { type Log } from '../log';
 import {
+  NOT_LEADER,
   withErrorHandling,
   errorToResponse,
   logRequestFailure,
@@ -29,7 +30,6 @@ import { type SigningKeys } from './signing';
 const FORWARD_TIMEOUT_MS = 4_000;
 /** The largest response is a cluster's event history, which has up to 8 MB on each operator. */
 const RESPONSE_BYTES_MAX = 64 * 1024 * 1024;
-const NOT_LEADER = 421;
 
 export interface LocalServerPorts {
   readonly routes: readonly ApiRoute[];
@@ -51,10 +51,8 @@ export function startLocalApiServer(
   const server = createServer(
     withErrorHandling(ports.log, async (request, response) => {
       const { method = '', url: path = '' } = request;
-      sendJson(
-        response,
-        await ask({ method, path, body: parseJsonBody(await readRequestBody(request)) }),
-      );
+      const body = parseJsonBody(await readRequestBody(request));
+      sendJson(response, await ask({ method, path, body }));
     }),
   );
   mkdirSync(dirname(socket), { recursive: true });

@@ -21,6 +21,7 @@ import { unlessAborted } from '../abort';
 import { awaitWithTimeout } from '../timeout';
 import { queryDns, type HostResolver } from './dns';
 import {
+  type ArchivedFile,
   ARCHIVE_LIST_API_PATH,
   ARCHIVED_FILE_API_PATH,
   BACKUP_FILE_API_PATH,
@@ -37,6 +38,7 @@ import {
 } from './earlier-archive-api';
 import { SignedHttpClient, type SignedResponse } from './signed-client';
 import { type SigningKeys } from './signing';
+import { type HostPort } from './operator-directory';
 
 /**
  * Describes why a peer did not grant a lease extension: either the peer refused or the request
@@ -95,12 +97,6 @@ const BACKUP_FILE_TIMEOUT_MS = 24 * 24 * 3_600_000;
  */
 const LIST_BYTES_MAX = 32 * 1024 ** 2;
 
-export interface ArchivedFile {
-  /** The file's name on the peer. The name encodes the file's hash and compression method. */
-  readonly stored: string;
-  readonly stream: Readable;
-}
-
 interface PeerResponse {
   readonly address: string;
   readonly answer: LeaseExtensionResponse;
@@ -142,9 +138,7 @@ export class PeerClient {
       const ask = async (peer: string): Promise<void> => {
         const answer = await this.#sendRequest({ ...request, to: peer });
         if (answer.promised) promised += 1;
-        else {
-          refusals.push({ peer, because: answer.because });
-        }
+        else refusals.push({ peer, because: answer.because });
         const isPromised = promised >= needed;
         if (isPromised || refusals.length > maySkip) {
           resolve({ isPromised, refusals: [...refusals] });
@@ -202,7 +196,7 @@ export class PeerClient {
     peer: string,
     wanted: { readonly file: string; readonly systemIdentifier: string },
     signal: AbortSignal,
-  ): Promise<ArchivedFile | 'absent' | 'unreachable'> {
+  ): Promise<Omit<ArchivedFile, 'bytes'> | 'absent' | 'unreachable'> {
     const body = JSON.stringify({ ...wanted, to: peer });
     const query = { path: ARCHIVED_FILE_API_PATH, body, timeoutMs: FILE_TIMEOUT_MS, signal };
     // Errors are discarded because the caller only needs to know that it must try another source.
@@ -213,7 +207,8 @@ export class PeerClient {
         .catch(() => null);
       if (answer?.status === NOT_FOUND) return 'absent';
       if (answer?.status !== OK || answer.content === null) continue;
-      return { stored: storedName(answer.body), stream: answer.content };
+      const { stored } = JSON.parse(answer.body) as Pick<ArchivedFile, 'stored'>;
+      return { stored, stream: answer.content };
     }
     return 'unreachable';
   }
@@ -228,22 +223,16 @@ export class PeerClient {
     signal?: AbortSignal,
   ): Promise<readonly string[]> {
     const answer = await this.#requestOne(peer, BACKUP_LIST_API_PATH, { systemIdentifier }, signal);
-    if (answer.status === OK) return JSON.parse(answer.body) as readonly string[];
-    throw notAnsweredError(peer, answer.body);
+    return parseAnswer(peer, answer) as readonly string[];
   }
 
   /**
    * Lists the metadata files in a backup on a peer. The caller must validate the result.
    */
   async listBackupFiles(peer: string, id: string, signal: AbortSignal): Promise<unknown> {
-    const answer = await this.#requestOne(
-      peer,
-      BACKUP_FILE_LIST_API_PATH,
-      { id, scope: 'metadata' },
-      signal,
-    );
-    if (answer.status === OK) return JSON.parse(answer.body);
-    throw notAnsweredError(peer, answer.body);
+    const query = { id, scope: 'metadata' };
+    const answer = await this.#requestOne(peer, BACKUP_FILE_LIST_API_PATH, query, signal);
+    return parseAnswer(peer, answer);
   }
 
   /** Opens a backup file on a peer for reading, without verifying its content. */
@@ -261,15 +250,9 @@ export class PeerClient {
     request: EarlierArchiveRequest<Kind>,
     signal: AbortSignal,
   ): Promise<EarlierArchiveAnswers[Kind] | null> {
-    const { status, body } = await this.#requestOne(
-      peer,
-      EARLIER_ARCHIVE_API_PATH,
-      request,
-      signal,
-    );
-    if (status === OK) return JSON.parse(body) as EarlierArchiveAnswers[Kind] | null;
-    if (status === NOT_FOUND) return null;
-    throw notAnsweredError(peer, body);
+    const answer = await this.#requestOne(peer, EARLIER_ARCHIVE_API_PATH, request, signal);
+    if (answer.status === NOT_FOUND) return null;
+    return parseAnswer(peer, answer) as EarlierArchiveAnswers[Kind] | null;
   }
 
   async openEarlierFile(
@@ -288,9 +271,7 @@ export class PeerClient {
   ): Promise<Readable> {
     const body = JSON.stringify({ to: peer, ...file });
     const query = { path, body, timeoutMs: BACKUP_FILE_TIMEOUT_MS, signal };
-    const [host] = await this.#resolveAddresses(peer);
-    if (host === undefined) throw unknownPeerError(peer);
-    const answer = await this.#exchange.requestFile({ host, port: this.#port }, query);
+    const answer = await this.#exchange.requestFile(await this.#endpointOf(peer), query);
     if (answer.content !== null) return answer.content;
     throw notAnsweredError(peer, answer.body);
   }
@@ -303,9 +284,7 @@ export class PeerClient {
       timeoutMs: UPGRADE_BUNDLE_TIMEOUT_MS,
       signal,
     };
-    const [host] = await this.#resolveAddresses(peer);
-    if (host === undefined) throw unknownPeerError(peer);
-    const answer = await this.#exchange.requestFile({ host, port: this.#port }, query);
+    const answer = await this.#exchange.requestFile(await this.#endpointOf(peer), query);
     if (answer.content !== null) return answer.content;
     const kind = answer.status === NOT_FOUND ? 'refused' : 'transient';
     throw new OperatingError(kind, 'NotAnswered', `${peer} returned an error: ${answer.body}`);
@@ -317,18 +296,19 @@ export class PeerClient {
     query: object,
     signal?: AbortSignal,
   ): Promise<SignedResponse> {
+    return await this.#exchange.request(await this.#endpointOf(peer), {
+      path,
+      body: JSON.stringify({ ...query, to: peer }),
+      timeoutMs: FILE_TIMEOUT_MS,
+      answerBytesMax: LIST_BYTES_MAX,
+      ...(signal === undefined ? {} : { signal }),
+    });
+  }
+
+  async #endpointOf(peer: string): Promise<HostPort> {
     const [host] = await this.#resolveAddresses(peer);
     if (host === undefined) throw unknownPeerError(peer);
-    return await this.#exchange.request(
-      { host, port: this.#port },
-      {
-        path,
-        body: JSON.stringify({ ...query, to: peer }),
-        timeoutMs: FILE_TIMEOUT_MS,
-        answerBytesMax: LIST_BYTES_MAX,
-        ...(signal === undefined ? {} : { signal }),
-      },
-    );
+    return { host, port: this.#port };
   }
 
   /**
@@ -432,26 +412,28 @@ export class PeerClient {
 
   async #lookUp(peer: string): Promise<readonly string[]> {
     const addresses = await this.#resolve(peer).catch((error: unknown) => {
-      const text = `could not resolve host name ${peer}: ${errorMessage(error)}`;
-      throw new OperatingError('transient', 'PeerUnknown', text, error);
+      throw unknownPeerError(peer, `: ${errorMessage(error)}`, error);
     });
     if (addresses.length > 0) return addresses;
-    throw new OperatingError(
-      'transient',
-      'PeerUnknown',
-      `could not resolve host name ${peer}: DNS returned no addresses`,
-    );
+    throw unknownPeerError(peer, ': DNS returned no addresses');
   }
 }
 
 const notAnsweredError = (peer: string, body: string): OperatingError =>
   new OperatingError('transient', 'NotAnswered', `${peer} returned an error: ${body}`);
 
-const unknownPeerError = (peer: string): OperatingError =>
-  new OperatingError('transient', 'PeerUnknown', `could not resolve host name ${peer}`);
+const unknownPeerError = (peer: string, detail = '', cause?: unknown): OperatingError =>
+  new OperatingError(
+    'transient',
+    'PeerUnknown',
+    `could not resolve host name ${peer}${detail}`,
+    cause,
+  );
 
-const storedName = (body: string): string =>
-  (JSON.parse(body) as { readonly stored: string }).stored;
+function parseAnswer(peer: string, { status, body }: SignedResponse): unknown {
+  if (status !== OK) throw notAnsweredError(peer, body);
+  return JSON.parse(body);
+}
 
 /** Collects the error messages of all attempts, flattening nested AggregateErrors. */
 const collectErrorMessages = (error: unknown): readonly string[] =>

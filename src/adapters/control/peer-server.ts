@@ -63,6 +63,8 @@ export const CLIENTS_API_PATH = '/v1/clients';
 export const HTTP_MISDIRECTED_REQUEST = 421;
 export const ENDPOINT_ROUTE_API_PATH = '/v1/route';
 
+type Fields = Readonly<Record<string, unknown>>;
+
 export interface PeerServerPorts {
   readonly cluster: string;
   readonly server: string;
@@ -144,11 +146,7 @@ export interface BackupReaderPort {
    */
   ids(systemIdentifier: string): readonly string[];
   files(id: string, scope: 'metadata'): Promise<BackupFileList>;
-  openFile(
-    id: string,
-    path: string,
-    offset?: number,
-  ): Promise<{ readonly bytes: number; readonly stream: Readable } | null>;
+  openFile(id: string, path: string, offset?: number): Promise<Omit<ArchivedFile, 'stored'> | null>;
 }
 
 /** Serves the local archive to peers for archive repair and restores. */
@@ -201,14 +199,10 @@ async function handleEndpointRequest(
   if (endpoints === undefined) {
     throw invalidRequestError('This server does not accept requests from endpoints.');
   }
-  const payload = (parseJsonBody(body) ?? {}) as Readonly<Record<string, unknown>>;
-  const { known = null, isHeld, isApplied } = payload;
+  const payload = (parseJsonBody(body) ?? {}) as Fields;
+  const { known, isHeld, isApplied, status, clients } = payload;
   if (requireStringField(payload, 'to') !== server) {
-    return errorResponse(
-      HTTP_MISDIRECTED_REQUEST,
-      'OtherServer',
-      `The request was received by ${server} but is intended for a different server.`,
-    );
+    return misdirectedResponse(server, 'a different server');
   }
   if (path !== ENDPOINT_ROUTE_API_PATH) {
     return errorResponse(
@@ -217,10 +211,8 @@ async function handleEndpointRequest(
       `Endpoints can only access ${ENDPOINT_ROUTE_API_PATH}.`,
     );
   }
-  const endpoint = requireStringField(payload, 'endpoint');
-  const { status, clients } = payload;
   const routeRequest = {
-    endpoint,
+    endpoint: requireStringField(payload, 'endpoint'),
     known: isString(known) ? known : null,
     isHeld: isHeld === true,
     ...(isApplied === false ? { isApplied } : {}),
@@ -234,41 +226,27 @@ async function handlePeerRequest(
   ports: PeerServerPorts,
   { path, body, signal }: AuthenticatedRequest,
 ): Promise<JsonResponse | FileResponse> {
-  const payload = (parseJsonBody(body) ?? {}) as Readonly<Record<string, unknown>>;
+  const payload = (parseJsonBody(body) ?? {}) as Fields;
   const { to } = payload;
   const { server } = ports;
   if (!isString(to)) {
     throw invalidRequestError('The request must name the target server in the `to` field.');
   }
-  if (to !== server) {
-    return errorResponse(
-      HTTP_MISDIRECTED_REQUEST,
-      'OtherServer',
-      `The request was received by ${server} but is intended for ${to}.`,
-    );
-  }
+  if (to !== server) return misdirectedResponse(server, to);
   if (path !== EARLIER_ARCHIVE_API_PATH) return await routePeerRequest(ports, path, payload);
   const earlier = ports.findEarlierArchive?.(requireStringField(payload, 'systemIdentifier'));
   return await serveEarlierArchive(earlier ?? null, payload, signal);
 }
 
 async function routePeerRequest(
-  {
-    onPromise,
-    onSuperuser,
-    onActivity,
-    onClients,
-    onDump,
-    openUpgradeBundle,
-    archive,
-    backups,
-  }: PeerServerPorts,
+  ports: PeerServerPorts,
   path: string,
-  payload: Readonly<Record<string, unknown>>,
+  payload: Fields,
 ): Promise<JsonResponse | FileResponse> {
+  const { archive, backups } = ports;
   switch (path) {
     case LEASE_EXTENSION_API_PATH:
-      return jsonResponse(onPromise(parsePromiseRequest(payload)));
+      return jsonResponse(ports.onPromise(parsePromiseRequest(payload)));
     case ARCHIVE_LIST_API_PATH:
       return serveInventory(archive.walInventory());
     case ARCHIVED_FILE_API_PATH:
@@ -278,23 +256,18 @@ async function routePeerRequest(
     case BACKUP_FILE_LIST_API_PATH:
       return jsonResponse(await backups.files(requireStringField(payload, 'id'), 'metadata'));
     case BACKUP_FILE_API_PATH:
-      return await serveBackupFile(
-        backups,
-        requireStringField(payload, 'id'),
-        requireStringField(payload, 'path'),
-        payload['offset'],
-      );
+      return await serveBackupFile(backups, payload);
     case UPGRADE_BUNDLE_API_PATH:
-      return await serveUpgradeBundle(openUpgradeBundle, requireStringField(payload, 'id'));
+      return await serveUpgradeBundle(ports.openUpgradeBundle, requireStringField(payload, 'id'));
     case DUMP_API_PATH:
-      return serveDump(onDump, payload['dump'] as StreamedDumpRequest);
+      return serveDump(ports.onDump, payload['dump'] as StreamedDumpRequest);
     case ACTIVITY_API_PATH:
-      return jsonResponse((await onActivity?.()) ?? null);
+      return jsonResponse((await ports.onActivity?.()) ?? null);
     case CLIENTS_API_PATH:
-      return jsonResponse((await onClients?.()) ?? null);
+      return jsonResponse((await ports.onClients?.()) ?? null);
     case SUPERUSER_API_PATH:
       return jsonResponse({
-        id: await onSuperuser?.({
+        id: await ports.onSuperuser?.({
           id: requireStringField(payload, 'id'),
           by: requireStringField(payload, 'by'),
           isForStandby: payload['isForStandby'] === true,
@@ -320,7 +293,7 @@ const serveInventory = (inventory: ArchivedWalInventory | null): JsonResponse =>
 
 async function serveArchivedFile(
   archive: ArchiveReaderPort,
-  payload: Readonly<Record<string, unknown>>,
+  payload: Fields,
 ): Promise<JsonResponse | FileResponse> {
   const file = requireStringField(payload, 'file');
   const found = await archive.open(file, requireStringField(payload, 'systemIdentifier'));
@@ -343,10 +316,10 @@ async function serveUpgradeBundle(
 
 async function serveBackupFile(
   backups: BackupReaderPort,
-  id: string,
-  path: string,
-  requestedOffset: unknown,
+  payload: Fields,
 ): Promise<JsonResponse | FileResponse> {
+  const [id, path] = [requireStringField(payload, 'id'), requireStringField(payload, 'path')];
+  const requestedOffset = payload['offset'];
   const offset = Number.isSafeInteger(requestedOffset) ? Math.max(0, Number(requestedOffset)) : 0;
   const content = await backups.openFile(id, path, offset);
   if (content === null) {
@@ -356,28 +329,27 @@ async function serveBackupFile(
   return { ...jsonResponse({ path, ...(offset === 0 ? {} : { offset }) }), content };
 }
 
-function requireStringField(payload: Readonly<Record<string, unknown>>, name: string): string {
+function requireStringField(payload: Fields, name: string): string {
   const value = payload[name];
   if (isString(value)) return value;
   throw invalidRequestError(`The request is missing the required field \`${name}\`.`);
 }
 
-function parsePromiseRequest({
-  cluster,
-  from,
-  to,
-  term,
-  forMs,
-  overrideNotice,
-}: Readonly<Record<string, unknown>>): LeaseExtensionRequest {
+function parsePromiseRequest(payload: Fields): LeaseExtensionRequest {
+  const { cluster, from, to, term, forMs, overrideNotice } = payload;
   if (isString(cluster) && isString(from) && isString(to) && isNumber(term) && isNumber(forMs)) {
-    const { timeline, lsn } = (overrideNotice ?? {}) as Readonly<Record<string, unknown>>;
+    const { timeline, lsn } = (overrideNotice ?? {}) as Fields;
     const hasEnd = isNumber(timeline) && isString(lsn) && isLsn(lsn);
     return { cluster, from, to, term, forMs, ...(hasEnd && { overrideNotice: { timeline, lsn } }) };
   }
   throw invalidRequestError(
     'A promise request requires the fields `cluster`, `from`, `term` and `forMs`.',
   );
+}
+
+function misdirectedResponse(server: string, intended: string): JsonResponse {
+  const text = `The request was received by ${server} but is intended for ${intended}.`;
+  return errorResponse(HTTP_MISDIRECTED_REQUEST, 'OtherServer', text);
 }
 
 const invalidRequestError = (text: string): OperatingError =>

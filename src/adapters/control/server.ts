@@ -11,9 +11,9 @@ import {
   type NotLeaderResponse,
   type Report,
 } from '../../core/model/protocol';
-import { type Log } from '../log';
 import { createTimeoutSignal } from '../timeout';
 import {
+  NOT_LEADER,
   jsonResponse,
   logRequestFailure,
   parseJsonBody,
@@ -21,8 +21,11 @@ import {
   type JsonResponse,
 } from './json-http';
 import { dispatchRequest, isLocalRoute, type ApiRoute } from './routes';
-import { type SigningKeys } from './signing';
-import { createSignedServer, type AuthenticatedRequest } from './signed-server';
+import {
+  type SignedServerPorts,
+  createSignedServer,
+  type AuthenticatedRequest,
+} from './signed-server';
 import { decodeReport, encodeHeartbeatResponse } from './codec';
 
 /**
@@ -35,8 +38,6 @@ export const FORWARDED_PATH_PREFIX = '/v1/cli';
 export const HEARTBEAT_API_PATH = '/v1/heartbeat';
 export const ASSIGNMENT_WATCH_API_PATH = '/v1/watch';
 
-const NOT_LEADER = 421;
-
 export interface AssignmentPollRequest {
   readonly server: string;
   readonly digest: string;
@@ -44,11 +45,8 @@ export interface AssignmentPollRequest {
   readonly bootId?: string;
 }
 
-export interface ControlServerPorts {
-  /** Returns a cluster's control key, the operators' key for `*`, or null if there is no key. */
-  readonly keyOf: (cluster: string) => Promise<SigningKeys | null>;
-  /** A synchronous variant of `keyOf` that returns null if the key is not already in memory. */
-  readonly knownKeyOf: (cluster: string) => SigningKeys | null;
+/** The keys are a cluster's control keys, or the operators' keys for `*`. */
+export interface ControlServerPorts extends Omit<SignedServerPorts, 'handle' | 'componentName'> {
   readonly onReport: (report: Report) => HeartbeatResponse | NotLeaderResponse;
   /** Returns a redirect to the leader, or null if this operator is the leader. */
   readonly notLeader: () => NotLeaderResponse | null;
@@ -63,17 +61,14 @@ export interface ControlServerPorts {
   ) => Promise<HeartbeatResponse | null>;
   /** Routes for CLI requests forwarded by other operators. */
   readonly routes: readonly ApiRoute[];
-  readonly log: Log;
 }
 
 /** Creates the server. The caller must call `listen`. */
 export function createControlServer(ports: ControlServerPorts): Server {
   return createSignedServer({
-    keyOf: ports.keyOf,
-    knownKeyOf: ports.knownKeyOf,
+    ...ports,
     handle: (request) => handleSignedRequest(ports, request),
     componentName: 'operator',
-    log: ports.log,
   });
 }
 
@@ -109,13 +104,9 @@ async function handleWatch(
   requireSameCluster(cluster, payload);
   const redirect = ports.notLeader();
   if (redirect !== null) return jsonResponse(redirect, NOT_LEADER);
-  const { server, digest, bootId } = payload;
+
   const ended = createTimeoutSignal(ASSIGNMENT_POLL_TIMEOUT_MS, signal);
-  const answer = await ports.waitForChange(
-    cluster,
-    { server, digest, ...(bootId === undefined ? {} : { bootId }) },
-    ended,
-  );
+  const answer = await ports.waitForChange(cluster, payload, ended);
   return jsonResponse(encodeHeartbeatResponse(answer) ?? {});
 }
 

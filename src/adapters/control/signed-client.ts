@@ -8,6 +8,7 @@ import { createClearableTimeoutSignal, runWithTimeout } from '../timeout';
 import { pskAgentOptions, isTlsHandshakeError } from './encryption';
 import { type HostPort } from './operator-directory';
 import {
+  type SignedRequest,
   toKeyList,
   FILE_METADATA_HEADER,
   CLUSTER_HEADER,
@@ -18,11 +19,11 @@ import {
   SIGNATURE_HEADER,
   signRequest,
 } from './signing';
+import { readBody, type JsonResponse } from './json-http';
 
-export interface SignedResponse {
-  readonly status: number;
-  readonly body: string;
-}
+export type SignedResponse = JsonResponse;
+
+type SignedFileResponse = SignedResponse & { readonly content: Readable | null };
 
 export interface SignedRequestOptions {
   readonly path: string;
@@ -38,22 +39,14 @@ const NONCE_BYTES = 16;
 /** The default maximum response size. It is large enough for any assignment. */
 const ANSWER_BYTES_MAX = 1024 * 1024;
 
-interface OutgoingRequest extends Pick<SignedRequestOptions, 'path' | 'body'> {
-  readonly nonce: string;
-  readonly signal: AbortSignal;
-}
-
-interface ReceivedResponse {
-  readonly endpoint: HostPort;
-  readonly nonce: string;
-  readonly body: string;
-  readonly key: Buffer;
-}
-
 const signalsOf = ({ signal }: SignedRequestOptions): readonly AbortSignal[] =>
   signal === undefined ? [] : [signal];
 
-type ResponseReader<T> = (response: IncomingMessage, nonce: string, key: Buffer) => Promise<T>;
+/** `verify` throws unless the response has a valid signature for `body`. */
+type ResponseReader<T> = (
+  response: IncomingMessage,
+  verify: (body: string) => SignedResponse,
+) => Promise<T>;
 
 export class SignedHttpClient {
   readonly #cluster: string;
@@ -77,10 +70,8 @@ export class SignedHttpClient {
    * signature.
    */
   async request(endpoint: HostPort, options: SignedRequestOptions): Promise<SignedResponse> {
-    const read: ResponseReader<SignedResponse> = async (response, nonce, key) => {
-      const body = await readBody(response, options.answerBytesMax);
-      return verifyResponse(response, { endpoint, nonce, body, key });
-    };
+    const read: ResponseReader<SignedResponse> = async (response, verify) =>
+      verify(await readResponseBody(response, options.answerBytesMax));
     return await runWithTimeout(options.timeoutMs, signalsOf(options), (limit) =>
       this.#exchange(endpoint, options, limit, read),
     );
@@ -93,19 +84,15 @@ export class SignedHttpClient {
   async requestFile(
     endpoint: HostPort,
     options: SignedRequestOptions,
-  ): Promise<SignedResponse & { readonly content: Readable | null }> {
+  ): Promise<SignedFileResponse> {
     // The timeout also covers reading the content.
     const { signal, clear } = createClearableTimeoutSignal(options.timeoutMs, signalsOf(options));
-    const read: ResponseReader<SignedResponse & { content: Readable | null }> = async (
-      response,
-      nonce,
-      key,
-    ) => {
+    const read: ResponseReader<SignedFileResponse> = async (response, verify) => {
       const metadata = response.headers[FILE_METADATA_HEADER];
       const isFile = typeof metadata === 'string';
-      const body = isFile ? metadata : await readBody(response);
+      const body = isFile ? metadata : await readResponseBody(response);
       try {
-        const answer = verifyResponse(response, { endpoint, nonce, body, key });
+        const answer = verify(body);
         // Clear the timer. Otherwise, copying a backup would leave one pending for every file.
         if (isFile) response.once('close', clear);
         else clear();
@@ -142,8 +129,15 @@ export class SignedHttpClient {
     let rejection: unknown;
     for (const key of keys) {
       try {
-        const response = await this.#send(endpoint, { path, body, nonce, signal }, key);
-        const answer = await read(response, nonce, key);
+        const response = await this.#send(
+          endpoint,
+          { method: 'POST', path, nonce, body },
+          key,
+          signal,
+        );
+        const answer = await read(response, (text) =>
+          verifyResponse(response, text, { name, nonce, key }),
+        );
         this.#lastKeys.set(name, key);
         return answer;
       } catch (error) {
@@ -158,15 +152,17 @@ export class SignedHttpClient {
 
   async #send(
     { host, port }: HostPort,
-    { path, body, nonce, signal }: OutgoingRequest,
+    signed: SignedRequest,
     key: Buffer,
+    signal: AbortSignal,
   ): Promise<IncomingMessage> {
+    const { method, path, nonce, body } = signed;
     return await new Promise((resolve, reject) => {
       const outgoing = request({
         host,
         port,
         path,
-        method: 'POST',
+        method,
         agent: this.#agents.get(key),
         signal,
         headers: {
@@ -174,7 +170,7 @@ export class SignedHttpClient {
           'content-length': Buffer.byteLength(body),
           [CLUSTER_HEADER]: this.#cluster,
           [NONCE_HEADER]: nonce,
-          [SIGNATURE_HEADER]: signRequest(key, { method: 'POST', path, nonce, body }),
+          [SIGNATURE_HEADER]: signRequest(key, signed),
         },
       });
       outgoing.on('error', reject);
@@ -188,31 +184,18 @@ export class SignedHttpClient {
 /** Throws if the response signature is invalid. */
 function verifyResponse(
   response: IncomingMessage,
-  { endpoint, nonce, body, key }: ReceivedResponse,
+  body: string,
+  { name, nonce, key }: { readonly name: string; readonly nonce: string; readonly key: Buffer },
 ): SignedResponse {
   const status = response.statusCode ?? 0;
-  const signature = response.headers[SIGNATURE_HEADER];
+
   const expected = signResponse(key, nonce, status, body);
-  if (signatureMatches(expected, typeof signature === 'string' ? signature : undefined)) {
-    return { status, body };
-  }
-  const message = `${endpoint.host}:${endpoint.port} returned HTTP ${status} without a valid signature`;
+  if (signatureMatches(expected, response.headers[SIGNATURE_HEADER])) return { status, body };
+  const message = `${name} returned HTTP ${status} without a valid signature`;
   throw new OperatingError('refused', 'SignatureInvalid', message);
 }
 
-async function readBody(response: IncomingMessage, bytesMax = ANSWER_BYTES_MAX): Promise<string> {
-  const parts: Buffer[] = [];
-  let bytes = 0;
-  for await (const part of response as AsyncIterable<Buffer>) {
-    bytes += part.length;
-    if (bytes > bytesMax) {
-      throw new OperatingError(
-        'refused',
-        'AnswerTooLong',
-        `the response exceeds the limit of ${bytesMax} bytes`,
-      );
-    }
-    parts.push(part);
-  }
-  return Buffer.concat(parts).toString('utf8');
+function readResponseBody(response: IncomingMessage, bytesMax = ANSWER_BYTES_MAX): Promise<string> {
+  const text = `the response exceeds the limit of ${bytesMax} bytes`;
+  return readBody(response, bytesMax, () => new OperatingError('refused', 'AnswerTooLong', text));
 }

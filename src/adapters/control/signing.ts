@@ -40,8 +40,8 @@ export const signResponse = (key: Buffer, nonce: string, status: number, body: s
   sign(key, ['answer', nonce, String(status), body]);
 
 /** Compares two signatures in constant time. */
-export function signatureMatches(expected: string, received: string | undefined): boolean {
-  if (received === undefined) return false;
+export function signatureMatches(expected: string, received: unknown): boolean {
+  if (typeof received !== 'string') return false;
   // Compare lengths in bytes rather than characters, because `timingSafeEqual` throws if the byte
   // lengths differ.
   if (Buffer.byteLength(received) !== Buffer.byteLength(expected)) return false;

@@ -30,6 +30,7 @@ import { clusterSchema, loadParameterDefinitions } from './definitions';
 import { schemaErrorsToFindings, type SchemaFinding } from './schema-errors';
 import { MAX_YAML_FILE_BYTES, parseYaml, fileTooLargeResult, type YamlParseResult } from './yaml';
 import { decodeText } from '../../core/base/text';
+import { isContainer } from './preserve-strings';
 
 const KIND = 'PostgresCluster';
 /** Hints for common but unsupported values of `kind`. Each hint suggests an alternative. */
@@ -138,8 +139,9 @@ export function validateDocument(
   const validPart = withFormerDefaults(cleared as PostgresCluster, former);
   const known = [...faults.map(({ finding }) => finding), ...checkSpec(validPart, others, context)];
   const findings = sortFindings([...known, ...checkWithPostgres(validPart, known)]);
-  const spec = hasErrors(findings) ? null : buildSpec(validPart, others, context);
-  return { spec, document, findings };
+  if (hasErrors(findings)) return { spec: null, document, findings };
+  const subnet = chooseClusterSubnet(validPart.metadata.name, others, context);
+  return { spec: applySpecDefaults(validPart, subnet), document, findings };
 }
 
 /**
@@ -161,13 +163,6 @@ function checkWithPostgres(
     forms: loadParameterDefinitions(),
   }).filter((finding) => !known.some((other) => other.path === finding.path));
 }
-
-const buildSpec = (
-  document: PostgresCluster,
-  others: readonly ExistingCluster[],
-  context: ValidationContext,
-): Spec =>
-  applySpecDefaults(document, chooseClusterSubnet(document.metadata.name, others, context));
 
 /** Reports only the first ERRORS_MAX errors, to limit processing time and output. */
 function tooManyErrorsResult(document: unknown, errors: readonly ErrorObject[]): ValidationResult {
@@ -234,6 +229,3 @@ function clearInvalidValues(document: unknown, faults: readonly SchemaFinding[])
   }
   return copy;
 }
-
-const isContainer = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null;

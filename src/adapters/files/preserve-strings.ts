@@ -81,5 +81,5 @@ function shouldBeString(key: string, value: unknown, { type = [] }: FieldSchema)
 const getEntry = (holder: unknown, key: string): unknown =>
   isContainer(holder) && Object.hasOwn(holder, key) ? holder[key] : undefined;
 
-const isContainer = (value: unknown): value is Container =>
+export const isContainer = (value: unknown): value is Container =>
   typeof value === 'object' && value !== null;

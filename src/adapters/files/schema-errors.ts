@@ -11,14 +11,13 @@ import {
 } from '../../core/model/spec/findings';
 import { findClosestMatch } from '../../core/base/suggestions';
 import { parseDuration, parseSize, type ParsedQuantity } from '../../core/base/quantities';
+import { type FieldSchema } from './definitions';
 
-interface Schema {
+interface Schema extends FieldSchema {
   readonly description?: string;
-  readonly type?: string | readonly string[];
   readonly properties?: Readonly<Record<string, Schema>>;
   readonly examples?: readonly unknown[];
   readonly enum?: readonly unknown[];
-  readonly 'x-form'?: string;
 }
 
 /** A validation error, together with the key path of the invalid value. */
@@ -41,6 +40,10 @@ interface Explanation {
   readonly hint: string;
 }
 
+function invalid(noun: string, hint: string): (text: string) => Explanation {
+  return (text) => ({ message: `${quoteForMessage(text)} is not a valid ${noun}`, hint });
+}
+
 /**
  * Error messages for strings that fail a pattern check. They describe the expected format instead
  * of showing the regular expression.
@@ -48,38 +51,20 @@ interface Explanation {
 const FORMAT_ERRORS: Readonly<Record<string, (text: string) => Explanation | null>> = {
   size: (text) => problemOf(parseSize(text)),
   duration: (text) => problemOf(parseDuration(text)),
-  name: (text) => ({
-    message: `${quoteForMessage(text)} is not a valid name`,
-    hint: 'use up to 30 lowercase letters, digits and hyphens, for example pg1',
-  }),
-  identifier: (text) => ({
-    message: `${quoteForMessage(text)} is not a valid name for a role or database`,
-    hint: 'use up to 63 letters, digits, underscores and hyphens',
-  }),
-  hostname: (text) => ({
-    message: `${quoteForMessage(text)} is not a valid hostname`,
-    hint: 'use the hostname shown by `docker node ls`',
-  }),
-  nodeId: (text) => ({
-    message: `${quoteForMessage(text)} is not a valid node ID`,
-    hint: 'use the full 25-character ID shown by `docker node ls`, or use `hostname` to select the node by name',
-  }),
-  labelValue: (text) => ({
-    message: `${quoteForMessage(text)} is not a valid label value`,
-    hint: 'use a single-line value, as shown by `docker node inspect`',
-  }),
-  volume: (text) => ({
-    message: `${quoteForMessage(text)} is not a valid volume name`,
-    hint: "use the name shown by `docker volume ls` on the server's node",
-  }),
-  backup: (text) => ({
-    message: `${quoteForMessage(text)} is not a valid backup ID`,
-    hint: 'use an ID shown by `pgswarm backups`, such as 20261121T020000Z',
-  }),
-  image: (text) => ({
-    message: `${quoteForMessage(text)} is not a valid image name`,
-    hint: 'use the same format as for `docker pull`',
-  }),
+  name: invalid('name', 'use up to 30 lowercase letters, digits and hyphens, for example pg1'),
+  identifier: invalid(
+    'name for a role or database',
+    'use up to 63 letters, digits, underscores and hyphens',
+  ),
+  hostname: invalid('hostname', 'use the hostname shown by `docker node ls`'),
+  nodeId: invalid(
+    'node ID',
+    'use the full 25-character ID shown by `docker node ls`, or use `hostname` to select the node by name',
+  ),
+  labelValue: invalid('label value', 'use a single-line value, as shown by `docker node inspect`'),
+  volume: invalid('volume name', "use the name shown by `docker volume ls` on the server's node"),
+  backup: invalid('backup ID', 'use an ID shown by `pgswarm backups`, such as 20261121T020000Z'),
+  image: invalid('image name', 'use the same format as for `docker pull`'),
 };
 
 const problemOf = (parsed: ParsedQuantity): Explanation | null =>
@@ -129,10 +114,7 @@ function missingField(place: readonly string[], schema: Schema, name: string): S
       ? `add the field${meaning}`
       : `add the field, for example ${example}${meaning}`;
   // Point at the missing field rather than its parent, so that its siblings are still checked.
-  return {
-    place: [...place, name],
-    finding: createFieldError(fieldPath(formatPath(place), name), 'this field is required', hint),
-  };
+  return findingAt(place, name, 'this field is required', hint);
 }
 
 function unknownField(place: readonly string[], schema: Schema, name: string): SchemaFinding {
@@ -142,31 +124,31 @@ function unknownField(place: readonly string[], schema: Schema, name: string): S
     ? UNSUPPORTED_FIELD_HINTS[path]
     : undefined;
   const suggestion = findClosestMatch(name, known);
-  const finding =
-    unsupportedHint === undefined
-      ? createFieldError(
-          path,
-          `unknown field ${quoteForMessage(name)}`,
-          suggestion === null
-            ? `valid fields are: ${known.join(', ')}`
-            : `did you mean \`${suggestion}\`?`,
-        )
-      : createFieldError(
-          path,
-          `the field ${quoteForMessage(name)} is not supported by this version of pgswarm`,
-          `remove the field and ${unsupportedHint} instead`,
-        );
-  return { place: [...place, name], finding };
+  if (unsupportedHint !== undefined) {
+    const message = `the field ${quoteForMessage(name)} is not supported by this version of pgswarm`;
+    return findingAt(place, name, message, `remove the field and ${unsupportedHint} instead`);
+  }
+  const hint =
+    suggestion === null
+      ? `valid fields are: ${known.join(', ')}`
+      : `did you mean \`${suggestion}\`?`;
+  return findingAt(place, name, `unknown field ${quoteForMessage(name)}`, hint);
 }
 
-const badKey = (place: readonly string[], name: string): SchemaFinding => ({
-  place: [...place, name],
-  finding: createFieldError(
-    fieldPath(formatPath(place), name),
-    `${quoteForMessage(name)} is not a valid label name`,
-    'use a name without `=` or spaces, for example `rack: b`',
-  ),
-});
+function badKey(place: readonly string[], name: string): SchemaFinding {
+  const hint = 'use a name without `=` or spaces, for example `rack: b`';
+  return findingAt(place, name, `${quoteForMessage(name)} is not a valid label name`, hint);
+}
+
+function findingAt(
+  parent: readonly string[],
+  name: string,
+  message: string,
+  hint: string,
+): SchemaFinding {
+  const finding = createFieldError(fieldPath(formatPath(parent), name), message, hint);
+  return { place: [...parent, name], finding };
+}
 
 function wrongValue(error: ErrorObject, schema: Schema): Explanation {
   const value: unknown = error.data;
@@ -221,21 +203,14 @@ function wrongType(value: unknown, schema: Schema): Explanation {
     };
   }
   const found = typeof value === 'number' ? `the number ${value}` : describeType(kind);
-  const message = `expected ${expectedTypes.map(describeType).join(' or ')}, but found ${found}`;
-  return {
-    message,
-    hint:
-      quotingHint(value, expectedTypes) ??
-      `specify ${expectedTypes.map(describeType).join(' or ')}${exampleSuffix}`,
-  };
-}
-
-/** Returns a hint if an integer was quoted, which makes it a string in YAML. */
-function quotingHint(value: unknown, expectedTypes: readonly string[]): string | null {
-  if (expectedTypes.includes('integer') && typeof value === 'string' && /^\d+$/.test(value)) {
-    return `remove the quotation marks around ${value}`;
-  }
-  return null;
+  const expected = expectedTypes.map(describeType).join(' or ');
+  // Quotation marks make an integer a string in YAML.
+  const isQuoted =
+    expectedTypes.includes('integer') && typeof value === 'string' && /^\d+$/.test(value);
+  const hint = isQuoted
+    ? `remove the quotation marks around ${value}`
+    : `specify ${expected}${exampleSuffix}`;
+  return { message: `expected ${expected}, but found ${found}`, hint };
 }
 
 function wrongChoice(value: unknown, schema: Schema, error: ErrorObject): Explanation {

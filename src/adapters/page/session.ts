@@ -2,7 +2,8 @@
  * Authentication for the web UI. A user logs in with the token and receives a signed cookie.
  * Sessions have no server-side state, so every operator accepts the cookie.
  */
-import { createHmac, timingSafeEqual } from 'node:crypto';
+import { createHmac } from 'node:crypto';
+import { signatureMatches } from '../control/signing';
 
 const SESSION_SECONDS = 7 * 24 * 3600;
 const COOKIE = 'pgswarm-page';
@@ -15,7 +16,7 @@ export class WebSessionManager {
   }
 
   isToken(candidate: string): boolean {
-    return isEqual(this.#sign(`token ${candidate}`), this.#sign(`token ${this.#token}`));
+    return signatureMatches(this.#sign(`token ${candidate}`), this.#sign(`token ${this.#token}`));
   }
 
   /** Starts a session and returns the value of its `set-cookie` header. */
@@ -30,7 +31,10 @@ export class WebSessionManager {
   isOpen(cookies: string | undefined, nowMs: number): boolean {
     return (cookies ?? '').split(';').some((each) => {
       const [, expiry = '', signature = ''] = SESSION.exec(each.trim()) ?? [];
-      return isEqual(signature, this.#sign(`session ${expiry}`)) && Number(expiry) * 1000 > nowMs;
+      return (
+        signatureMatches(signature, this.#sign(`session ${expiry}`)) &&
+        Number(expiry) * 1000 > nowMs
+      );
     });
   }
 
@@ -40,7 +44,3 @@ export class WebSessionManager {
 }
 
 const SESSION = new RegExp(`^${COOKIE}=(\\d{1,12})\\.([0-9a-f]{64})$`);
-
-/** Compares two strings in constant time. */
-const isEqual = (a: string, b: string): boolean =>
-  a.length === b.length && timingSafeEqual(Buffer.from(a), Buffer.from(b));

@@ -16,7 +16,6 @@ export interface DashboardStreamOptions {
    */
   readonly cluster: string;
   readonly signal: AbortSignal;
-  readonly intervalMs?: number;
 }
 
 const POLL_INTERVAL_MS = 400;
@@ -24,7 +23,7 @@ const POLL_INTERVAL_MS = 400;
 /** Streams overview updates to the browser until `signal` is aborted. */
 export async function streamDashboardUpdates(
   response: ServerResponse,
-  { sendRequest, cluster, signal, intervalMs = POLL_INTERVAL_MS }: DashboardStreamOptions,
+  { sendRequest, cluster, signal }: DashboardStreamOptions,
 ): Promise<void> {
   const path = `/v1/overview/${encodeURIComponent(cluster)}`;
   let sent: DashboardData | null = null;
@@ -41,6 +40,6 @@ export async function streamDashboardUpdates(
       );
       sent = overview;
     }
-    await pause(intervalMs, undefined, { signal }).catch(ignoreAbortError);
+    await pause(POLL_INTERVAL_MS, undefined, { signal }).catch(ignoreAbortError);
   }
 }
