@@ -126,19 +126,18 @@ export function assertExpectedGeneration(
 export async function listExistingClusters(store: Store): Promise<readonly ExistingCluster[]> {
   const records = await store.list();
   const valueOf = (wanted: string): unknown => records.find(({ name }) => name === wanted)?.value;
-  return records.flatMap(({ name, value }) => {
-    if (!name.endsWith('.spec') || value === null) return [];
-    const { spec } = value as SpecRecord;
+  return selectSpecRecords(records).map((record) => {
+    const { spec } = record;
     const state = valueOf(stateRecordName(spec.cluster)) as ClusterState | null | undefined;
     const hasData = (state?.systemIdentifier ?? null) !== null;
-    const data = hasData ? { dataVersion: getDataVersion(value as SpecRecord, state ?? null) } : {};
+    const data = hasData ? { dataVersion: getDataVersion(record, state ?? null) } : {};
     const active =
       state == null || state.storage.length === 0
         ? {}
         : { activeServers: withActiveStorage(spec, state).servers };
     const oldDataHolders = state?.majorUpgrade?.original?.holders;
     const holders = oldDataHolders === undefined ? {} : { oldDataHolders };
-    return [{ ...spec, subnet: spec.network.subnet, ...data, ...active, ...holders }];
+    return { ...spec, subnet: spec.network.subnet, ...data, ...active, ...holders };
   });
 }
 
@@ -158,6 +157,11 @@ export async function readFormerDefaults(
   );
   return new Map(entries);
 }
+
+export const selectSpecRecords = (records: readonly StoredRecord<unknown>[]): SpecRecord[] =>
+  records.flatMap(({ name, value }) =>
+    name.endsWith('.spec') && value !== null ? [value as SpecRecord] : [],
+  );
 
 function buildRecord(
   submission: SpecSubmission,

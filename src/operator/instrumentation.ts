@@ -2,13 +2,13 @@
 import { OperatingError, type ErrorKind } from '../core/base/errors';
 import { type Clock, type Store } from '../core/model/ports';
 import { type ClusterReconcileLoop } from './cluster/cluster-machine';
-import { type OperatorMetricsRecorder } from './operator-metrics';
+import { type OperatorMetrics } from './operator-metrics';
 
 /** Wraps the control loop to measure the duration of each iteration, including failed ones. */
 export function instrumentReconcileLoop(
   loop: ClusterReconcileLoop,
   { monotonicMs }: Pick<Clock, 'monotonicMs'>,
-  meter: Pick<OperatorMetricsRecorder, 'recordIteration'>,
+  meter: Pick<OperatorMetrics, 'recordIteration'>,
 ): ClusterReconcileLoop {
   let beganMs = monotonicMs();
   const ended = (failure: ErrorKind | null): void =>
@@ -40,10 +40,7 @@ export function instrumentReconcileLoop(
 const recordType = (name: string): string => name.split('.').at(-1) ?? '';
 
 /** Counts store writes by record type and outcome. */
-export function instrumentStore(
-  store: Store,
-  meter: Pick<OperatorMetricsRecorder, 'written'>,
-): Store {
+export function instrumentStore(store: Store, meter: Pick<OperatorMetrics, 'written'>): Store {
   const counted = async <T>(name: string, writing: Promise<T>): Promise<T> => {
     try {
       const written = await writing;

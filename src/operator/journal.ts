@@ -82,7 +82,7 @@ export class FileEventJournal implements EventJournal {
     const timeoutError = (): Error =>
       new Error(`disk read timed out after ${READ_TIMEOUT_MS / 1000} s`);
     try {
-      const read = this.#enqueue(() => (isAwaited ? this.#entries(cluster) : NOTHING));
+      const read = this.#enqueue(async () => (isAwaited ? await this.#entries(cluster) : []));
       const entries = await awaitWithTimeout(READ_TIMEOUT_MS, read, timeoutError);
       return entries.filter(({ at }) => at >= since).slice(-MAX_ENTRIES_PER_READ);
     } catch (error) {
@@ -174,8 +174,6 @@ export class FileEventJournal implements EventJournal {
     return join(this.#directory, `${cluster}.jsonl`);
   }
 }
-
-const NOTHING: Promise<readonly HistoryEntry[]> = Promise.resolve([]);
 
 /** Reads a journal file, skipping truncated lines and lines in a newer format. */
 async function readEntries(file: string): Promise<readonly HistoryEntry[]> {

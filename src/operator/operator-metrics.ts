@@ -11,15 +11,6 @@ import {
 } from '../core/reporting/metrics/operator';
 import { type ClusterStatus } from '../core/reporting/status';
 
-/** Records operator events as metrics. */
-export interface OperatorMetricsRecorder {
-  /** Called after each iteration of a cluster's control loop. */
-  recordIteration(durationMs: number, failure: ErrorKind | null): void;
-  /** Called when a decision's rule or reason differs from the previous decision's. */
-  decided(rule: string): void;
-  written(record: string, outcome: StoreWriteOutcome): void;
-}
-
 export type StoreWriteOutcome = 'done' | 'stale' | 'failed';
 
 /** Values that are read at scrape time. */
@@ -32,7 +23,7 @@ export interface OperatorGaugeSources {
   readonly statusOf: (cluster: string) => ClusterStatus | null;
 }
 
-export class OperatorMetrics implements OperatorMetricsRecorder {
+export class OperatorMetrics {
   readonly exposition = new MetricsRegistry();
   readonly #events = this.exposition.events(operatorEventMetricFamilies);
 
@@ -64,6 +55,7 @@ export class OperatorMetrics implements OperatorMetricsRecorder {
     this.exposition.add(processMetricSource);
   }
 
+  /** Called after each iteration of a cluster's control loop. */
   recordIteration(durationMs: number, failure: ErrorKind | null): void {
     this.#events.observe('pgswarm_operator_round_duration_seconds', durationMs / 1000);
     if (failure !== null) {
@@ -71,6 +63,7 @@ export class OperatorMetrics implements OperatorMetricsRecorder {
     }
   }
 
+  /** Called when a decision's rule or reason differs from the previous decision's. */
   decided(rule: string): void {
     this.#events.count('pgswarm_operator_decisions_total', { rule });
   }

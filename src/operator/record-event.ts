@@ -16,13 +16,10 @@ export async function recordClusterEvent(
 ): Promise<boolean> {
   return await retryOnConflict(async () => {
     const present = await store.read<ClusterState>(stateRecordName(cluster));
-    if (present === null || isKnown(present.value, event)) return false;
+    const isSame = ({ rule, message }: ClusterEvent): boolean =>
+      rule === event.rule && message === event.message;
+    if (present === null || present.value.events.some(isSame)) return false;
     await store.update(present, appendClusterEvent(present.value, event));
     return true;
   });
 }
-
-const isKnown = (
-  { events }: ClusterState,
-  { rule, message }: Omit<ClusterEvent, 'term'>,
-): boolean => events.some((each) => each.rule === rule && each.message === message);

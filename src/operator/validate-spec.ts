@@ -8,9 +8,9 @@ import { checkSourceArchive, findLatestSource } from '../core/backups/restore/ou
 import { type SpecAllowlists } from '../core/reconcile/cluster-file/allowlists';
 import { divideClusters, type SourceClusters } from '../core/model/spec/file-sources';
 import { checkImageVersion } from '../core/reconcile/cluster-file/image-version';
-import { type FileSource, type SpecRecord } from '../core/model/spec/spec';
+import { type FileSource } from '../core/model/spec/spec';
 import { type ClusterIdentity } from '../core/model/state';
-import { listExistingClusters, readFormerDefaults } from './accept-spec';
+import { selectSpecRecords, listExistingClusters, readFormerDefaults } from './accept-spec';
 import { type Operator } from './operator';
 
 export interface ValidationPorts {
@@ -47,14 +47,12 @@ export async function validateSubmittedDocument(
 
 async function readSourceClusters(store: Store, source: FileSource): Promise<SourceClusters> {
   const records = (await store.list()).filter(({ value }) => value !== null);
-  const specs = records.flatMap(({ name, value }) =>
-    name.endsWith('.spec') ? [value as SpecRecord] : [],
-  );
+
   const identities = records.flatMap(({ name, value }) => {
     const [, cluster = ''] = name.split('.');
     return name === identityRecordName(cluster)
       ? [[cluster, value as ClusterIdentity] as const]
       : [];
   });
-  return divideClusters(source, specs, new Map(identities));
+  return divideClusters(source, selectSpecRecords(records), new Map(identities));
 }

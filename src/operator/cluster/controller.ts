@@ -57,7 +57,7 @@ import { ClusterRecords } from './records';
 import { HeartbeatHandler } from './heartbeat-handler';
 import { type EventJournal } from '../journal';
 import { instrumentReconcileLoop } from '../instrumentation';
-import { type OperatorMetricsRecorder } from '../operator-metrics';
+import { type OperatorMetrics } from '../operator-metrics';
 import { DecisionRecorder } from './recorder';
 import { SwarmView } from './swarm-view';
 import { type ClusterWarning } from '../../core/reporting/conditions/warnings';
@@ -107,7 +107,7 @@ export interface ControllerPorts {
   /** Restores the time at which a condition changed under an earlier leader. */
   readonly backdate?: (cluster: string, condition: Condition) => Condition;
   /** The recorder for reconciliation metrics. If absent, no metrics are collected. */
-  readonly meter?: Pick<OperatorMetricsRecorder, 'recordIteration' | 'decided'>;
+  readonly meter?: Pick<OperatorMetrics, 'recordIteration' | 'decided'>;
 }
 
 export class ClusterController implements ClusterReconcileLoop {
@@ -171,16 +171,12 @@ export class ClusterController implements ClusterReconcileLoop {
         if (record !== null && state !== null) ports.onRecords?.(record, state);
       },
     });
-    const onObserved = (seen: ClusterObservation['swarm'] & object): void =>
-      this.#memory.applyEvent({ kind: 'swarm', seen });
-    const onFailure = (message: string): void =>
-      void this.#ports.log.warn('Could not read the Swarm state', { cluster, message });
     this.#swarm = new SwarmView({
       cluster,
       swarm,
       clock,
-      onObserved,
-      onFailure,
+      onObserved: (seen) => this.#memory.applyEvent({ kind: 'swarm', seen }),
+      onFailure: (message) => void log.warn('Could not read the Swarm state', { cluster, message }),
       onLateResponse: reconcileAgain,
     });
     const loop =
@@ -476,11 +472,7 @@ export class ClusterController implements ClusterReconcileLoop {
       default:
         await this.#ports.swarm.apply(step);
         this.#swarm.markStale();
-        this.#recordCompletedStep(step);
     }
-  }
-
-  #recordCompletedStep(step: ReconcileStep): void {
     if (step.kind === 'remove-volumes') {
       this.#memory.applyEvent({ kind: 'volumes-removed', server: step.server });
     }

@@ -11,7 +11,6 @@ import { buildUploadContext } from '../../core/backups/off-site/uploader';
 import { type ClusterView } from '../../core/model/situation';
 import { type PendingObservationUpdate, type ClusterObservationTracker } from './memory';
 import { validateInstanceReport } from './validate-report';
-import { AssignmentWatchers } from './watchers';
 import { selectProgressMarkersToSend } from '../../core/availability/outdated-state/ledger';
 import { describeStoredOffSite } from '../../core/backups/off-site/status';
 import { hasOnlyNewMeasurements } from '../../core/reconcile/leader-memory/reports';
@@ -36,9 +35,14 @@ export interface HeartbeatHandlerPorts {
   readonly onSignificantReport: () => void;
 }
 
+/** A pending long poll from an instance manager, with the digest of its last assignment. */
+interface Watcher extends AssignmentPollRequest {
+  readonly resolve: () => void;
+}
+
 export class HeartbeatHandler {
   readonly #ports: HeartbeatHandlerPorts;
-  readonly #watchers = new AssignmentWatchers();
+  readonly #watchers = new Set<Watcher>();
 
   constructor(ports: HeartbeatHandlerPorts) {
     this.#ports = ports;
@@ -69,8 +73,9 @@ export class HeartbeatHandler {
     const report = this.#ports.memory.current.reports.newest[server]?.report;
     if (view === null || assignment === null || report === undefined) return null;
     if (report.bootId !== bootId) return null;
-    if (report.currentAssignment?.task === 'primary' && assignment.task.kind === 'primary')
-      {return null;}
+    if (report.currentAssignment?.task === 'primary' && assignment.task.kind === 'primary') {
+      return null;
+    }
     if (assignmentDigest(assignment) === digest) return null;
     return this.#buildResponse(view, assignment, this.#lease(view, report, assignment));
   }
@@ -178,25 +183,36 @@ export class HeartbeatHandler {
 
   /** Resolves when the server's assignment no longer matches the digest in the request. */
   waitForChange(request: AssignmentPollRequest, signal: AbortSignal): Promise<void> {
-    const watching = this.#watchers.wait(request, signal);
+    const watching = new Promise<void>((resolve) => {
+      const watcher = { ...request, resolve };
+      this.#watchers.add(watcher);
+      signal.addEventListener('abort', () => this.#answer(watcher));
+    });
     this.wake();
     return watching;
   }
 
   /** Completes the long polls of servers whose assignments have changed. */
   wake(): void {
-    if (!this.#watchers.isEmpty) this.#wakeFor(this.#ports.memory.view());
+    if (this.#watchers.size > 0) this.#wakeFor(this.#ports.memory.view());
   }
 
   #wakeFor(view: ClusterView | null): void {
-    this.#watchers.wake((server) => {
-      const assignment = findAssignment(view, server);
-      return assignment === null ? null : assignmentDigest(assignment);
-    });
+    for (const watcher of this.#watchers) {
+      const assignment = findAssignment(view, watcher.server);
+      if (assignment !== null && assignmentDigest(assignment) !== watcher.digest) {
+        this.#answer(watcher);
+      }
+    }
   }
 
   /** Completes all long polls, so that the instance managers contact the next leader. */
   release(): void {
-    this.#watchers.release();
+    for (const watcher of this.#watchers) this.#answer(watcher);
+  }
+
+  #answer(watcher: Watcher): void {
+    this.#watchers.delete(watcher);
+    watcher.resolve();
   }
 }

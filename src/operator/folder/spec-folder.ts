@@ -8,10 +8,11 @@ import { createHash } from 'node:crypto';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { errorMessage } from '../../core/base/errors';
-import { type ValidationFinding, formatFindings } from '../../core/model/spec/findings';
+import { formatFindings } from '../../core/model/spec/findings';
 import { type Spec } from '../../core/model/spec/spec';
 import { readFileFingerprint } from '../../adapters/files/fingerprint';
 import { type Log } from '../../adapters/log';
+import { type ValidationResult } from '../../adapters/files/documents';
 
 /**
  * How often the directory is polled. File system events are unreliable here, because editors
@@ -27,9 +28,7 @@ const SETTLE_MS = 200;
 export interface SpecDirectoryPorts {
   readonly log: Log;
   /** Reads and validates one file, including checks against the other clusters. */
-  readonly validate: (
-    path: string,
-  ) => Promise<{ spec: Spec | null; document: unknown; findings: readonly ValidationFinding[] }>;
+  readonly validate: (path: string) => Promise<ValidationResult>;
   /** Returns the digests of the files previously applied to this cluster. */
   readonly appliedDigests: (cluster: string) => Promise<readonly string[]>;
   readonly accept: (file: ValidClusterFile) => Promise<void>;
@@ -111,21 +110,18 @@ export class SpecDirectoryWatcher {
     const digest = createHash('sha256')
       .update(await readFile(path))
       .digest('hex');
-    const { spec, document, findings } = await this.#ports.validate(path);
+    const result = await this.#ports.validate(path);
     // The file was read once for the digest and once for the spec. If it changed in between, the
     // two may not match.
     if ((await readFileFingerprint(path)) !== stamp) return 'moving';
-    if (before?.digest !== digest) await this.#submit({ path, digest, spec, document }, findings);
+    if (before?.digest !== digest) await this.#submit(path, digest, result);
     this.#processedFiles.set(path, { stamp, digest });
     this.#unsettled.delete(path);
     return 'seen';
   }
 
-  async #submit(
-    file: Omit<ValidClusterFile, 'spec'> & { readonly spec: Spec | null },
-    findings: readonly ValidationFinding[],
-  ): Promise<void> {
-    const { path, digest, spec, document } = file;
+  async #submit(path: string, digest: string, result: ValidationResult): Promise<void> {
+    const { spec, document, findings } = result;
     if (spec === null) {
       this.#ports.refuse(path, document, formatFindings(findings));
       return;
@@ -133,6 +129,6 @@ export class SpecDirectoryWatcher {
     const isFirstScan = !this.#processedFiles.has(path);
     const applied = isFirstScan ? await this.#ports.appliedDigests(spec.cluster) : [];
     if (applied.includes(digest)) return;
-    await this.#ports.accept({ ...file, spec });
+    await this.#ports.accept({ path, digest, spec, document });
   }
 }

@@ -8,7 +8,6 @@ import { type GitRepository } from '../../adapters/git/repository';
 import { errorMessage, OperatingError } from '../../core/base/errors';
 import { planGitWriteBack, type GitWriteBack } from '../../core/reconcile/git/adopt';
 import { describeCommit } from '../../core/reconcile/git/source';
-import { type SpecRecord } from '../../core/model/spec/spec';
 import { type ClusterState } from '../../core/model/state';
 import { type GitSourceProblem } from '../../core/reporting/status';
 import { type GitSyncResult } from './sync';
@@ -42,7 +41,7 @@ export async function writePrimariesBackToGit(
     );
     const adoption = isSettled ? planGitWriteBack(record, await ports.state(cluster)) : null;
     const file = files.find((each) => each.cluster === cluster);
-    if (adoption === null || file === undefined || !isApplied(file, record)) continue;
+    if (adoption === null || file === undefined || record.followed?.blob !== file.blob) continue;
     try {
       // Push only one commit per poll, because any further commit must be based on the new branch
       // head.
@@ -61,9 +60,6 @@ export async function writePrimariesBackToGit(
   }
   return { hasBranchAdvanced: false, problems };
 }
-
-const isApplied = ({ blob }: ParsedGitFile, { followed }: SpecRecord): boolean =>
-  followed?.blob === blob;
 
 async function adopt(
   { repository, recordEvent }: GitWriteBackPorts,

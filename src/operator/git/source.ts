@@ -15,7 +15,7 @@ import { type Clock, type Store } from '../../core/model/ports';
 import { type SpecRecord, type AppliedGitRevision } from '../../core/model/spec/spec';
 import { type ClusterState } from '../../core/model/state';
 import { type GitSourceProblem } from '../../core/reporting/status';
-import { acceptSpec, trackGitRevision } from '../accept-spec';
+import { selectSpecRecords, acceptSpec, trackGitRevision } from '../accept-spec';
 import { writePrimariesBackToGit, type GitWriteBackResult } from './adopt';
 import { GitPoller } from './poller';
 import {
@@ -60,7 +60,10 @@ export function createGitPoller(
   // Invalid Git settings are not fatal. They are reported in the clusters' status.
   const problem = new OperatingError('refused', 'GitSettings', parsed.message);
   return new GitPoller({
-    ...idle,
+    pollMs: 30_000,
+    adopt: () => Promise.reject(problem),
+    onPolled: () => undefined,
+    report: () => Promise.resolve(true),
     log: dependencies.log,
     now: () => dependencies.clock.now(),
     sync: () => Promise.reject(problem),
@@ -68,21 +71,11 @@ export function createGitPoller(
   });
 }
 
-const idle = {
-  pollMs: 30_000,
-  adopt: () => Promise.reject(new Error('the Git settings are invalid')),
-  onPolled: () => undefined,
-  report: () => Promise.resolve(true),
-};
-
 function buildPoller(settings: GitSettings, dependencies: GitSourceDependencies): GitPoller {
   const { store, log, folders } = dependencies;
   const repository = new GitRepository(settings, folders);
   const ports = syncPorts(settings, repository, dependencies);
-  const state = async (cluster: string): Promise<ClusterState | null> => {
-    const record = await store.read<ClusterState>(stateRecordName(cluster));
-    return record?.value ?? null;
-  };
+  const state = (cluster: string): Promise<ClusterState | null> => readState(store, cluster);
   return new GitPoller({
     log,
     pollMs: settings.pollMs,
@@ -96,6 +89,9 @@ function buildPoller(settings: GitSettings, dependencies: GitSourceDependencies)
   });
 }
 
+const readState = async (store: Store, cluster: string): Promise<ClusterState | null> =>
+  (await store.read<ClusterState>(stateRecordName(cluster)))?.value ?? null;
+
 function syncPorts(
   settings: GitSettings,
   repository: GitRepository,
@@ -107,16 +103,15 @@ function syncPorts(
     settings,
     repository,
     files: new GitFileCache(repository),
-    records: () => specRecords(store),
+    records: async () => selectSpecRecords(await store.list()),
     validate: async (document) => await validateSubmittedDocument(document, 'git', dependencies),
     accept: async (offer) => acceptSpec(store, { ...offer, digest: null, now: now() }),
     track: async (cluster, revision) => await trackGitRevision(store, cluster, revision),
     remove: async (cluster, followed) => markDeleted(store, cluster, followed),
     findDeletionRefusal: async (cluster) => {
-      const state = (await store.read<ClusterState>(stateRecordName(cluster)))?.value;
+      const state = await readState(store, cluster);
       const request = { kind: 'deletion' } as const;
-      const conflict =
-        state === undefined ? null : findRefusal(request, listRecordedOperations(state));
+      const conflict = state === null ? null : findRefusal(request, listRecordedOperations(state));
       return conflict === null ? null : describeRefusal(cluster, request, conflict);
     },
     recordEvent: async (cluster, rule, message) => {
@@ -124,13 +119,6 @@ function syncPorts(
       if (await recordClusterEvent(store, cluster, event)) operator.written(cluster);
     },
   };
-}
-
-async function specRecords(store: Store): Promise<readonly SpecRecord[]> {
-  const records = await store.list();
-  return records.flatMap(({ name, value }) =>
-    name.endsWith('.spec') && value !== null ? [value as SpecRecord] : [],
-  );
 }
 
 /**
@@ -176,7 +164,7 @@ function reportSyncResult(
 ): void {
   const names = operator.clusters();
   // An unreadable file may belong to any cluster, but a file for a new cluster harms no other one.
-  const summarize = (isNamed: boolean): ReturnType<typeof summarizeUnmatchedFiles> =>
+  const summarize = (isNamed: boolean): GitSourceProblem | null =>
     summarizeUnmatchedFiles(
       round.fileOutcomes.filter(({ cluster }) => (cluster !== null) === isNamed),
       names,
@@ -203,15 +191,11 @@ async function report(
   const { repository, branch, statusUrl } = settings;
   if (statusUrl === null) return true;
   const files = fileOutcomes.map(({ problem: _, ...fileResult }) => fileResult);
-  const commitStatus: CommitStatus = {
-    repository,
-    branch,
-    commit,
-    ...summarizeOutcomes(fileOutcomes),
-    files,
-  };
+  const { state, description } = summarizeOutcomes(fileOutcomes);
+  // GitHub limits a description to 140 characters.
+  const summary = { state, description: description.slice(0, 140) };
   try {
-    await postCommitStatus(statusUrl, settings, commitStatus);
+    await postCommitStatus(statusUrl, settings, { repository, branch, commit, ...summary, files });
     return true;
   } catch (error) {
     const fields = { commit: shortCommitId(commit.id), message: errorMessage(error) };
@@ -226,15 +210,12 @@ function summarizeOutcomes(
   const of = (outcome: FileSyncOutcome['outcome']): readonly FileSyncOutcome[] =>
     fileOutcomes.filter((fileResult) => fileResult.outcome === outcome);
   const refused = of('refused').map(({ path }) => path);
-  if (refused.length > 0) return { state: 'failure', ...line(`refused: ${refused.join(', ')}`) };
+  if (refused.length > 0) {
+    return { state: 'failure', description: `refused: ${refused.join(', ')}` };
+  }
   const [held] = of('held');
-  if (held !== undefined) return { state: 'pending', ...line(held.message ?? '') };
+  if (held !== undefined) return { state: 'pending', description: held.message ?? '' };
   const applied = of('applied').map(({ cluster }) => cluster);
   const text = applied.length === 0 ? 'up to date' : `applied: ${applied.join(', ')}`;
-  return { state: 'success', ...line(text) };
+  return { state: 'success', description: text };
 }
-
-/** Builds a commit status description that fits GitHub's limit of 140 characters. */
-const line = (text: string): { readonly description: string } => ({
-  description: text.slice(0, 140),
-});

@@ -200,11 +200,8 @@ async function readRevision(
   { ports, head, signal }: SyncContext,
   { file: { path, blob } }: FileAction,
 ): Promise<AppliedGitRevision> {
-  const {
-    repository,
-    branch,
-    commit: { id, at },
-  } = head;
+  const { repository, branch } = head;
+  const { id, at } = head.commit;
   const commit = await ports.repository.lastChange(id, path, signal);
   signal.throwIfAborted();
   return { repository, branch, path, blob, head: { id, at }, commit };
@@ -295,8 +292,7 @@ function rejectUnnamedFile({ path, findings, document }: ParsedGitFile): FileSyn
   const found = findings.length > 0 || extractClusterName(document) !== null ? findings : [unnamed];
   const message = formatFindings(found);
   const problem = { reason: 'FileRefused', message } as const;
-  const outcome = 'refused' as const;
-  return { cluster: null, path, generation: null, outcome, message, problem };
+  return { cluster: null, path, generation: null, outcome: 'refused', message, problem };
 }
 
 const listUnmatchedFiles = (
