@@ -15,7 +15,7 @@ import { type LastArchivedFile } from './archiver';
 import { type TimestampedWalPosition } from './open-segment-archiver';
 import { GrowthRateEstimator } from '../volume/growth-rate';
 import { type DatabaseSystemIdentity } from './peer-archives';
-import { RecoveryWindowTracker } from './recovery-window';
+import { trackRecoveryWindow } from './recovery-window';
 import { workerInterval } from '../workers/interval';
 import { newestTimelineHistory } from '../../core/postgres/timelines';
 import { type VolumeSpace } from '../../core/model/types/storage';
@@ -68,7 +68,7 @@ export class ArchiveMonitor {
       waiting: waiting ?? 0,
       pausedLeftMs: pausedForMs === null ? null : Math.round(pausedForMs),
       room: this.#space,
-      window: window?.report(options.backups(), histories.all) ?? null,
+      window: window?.(options.backups(), histories.all) ?? null,
       ...(isPersistentArchiveGap(gap) ? { missingFile: gap.file } : {}),
       ...this.#reportDamage(current),
       behindMs: openSegmentArchiver.measureLagMs(walEnd),
@@ -98,7 +98,7 @@ export class ArchiveMonitor {
     await store.open();
     this.#space = this.#measureSpace(await store.space());
     await histories.read(store);
-    parts.window = await RecoveryWindowTracker.open(parts);
+    parts.window = await trackRecoveryWindow(parts);
     const gap = findArchiveGap({
       segmentBytes: database.segmentBytes,
       inventory: store.inventory,

@@ -45,7 +45,7 @@ import { WalCatalogue } from './catalogue';
 import { detectWalFileCorruption } from './checksum';
 import { copyAndHashInput, computeFileDigest } from './copy';
 import { extractWalFile } from './extract';
-import { getCompressCommand } from './filters';
+import { COMPRESS_COMMANDS } from './filters';
 import { LostWalFileTracker } from './lost-files';
 import {
   ARCHIVE_MISSING_CODE,
@@ -55,7 +55,7 @@ import {
   isReadError,
 } from './volume-errors';
 import { damageNoteFile } from '../../core/backups/archive/damaged-wal';
-import { moveDurably, salvageSegment, openCopyPath } from './salvage';
+import { ensureSubdirectory, moveDurably, salvageSegment, openCopyPath } from './salvage';
 import { hashWithoutPadding } from './segment-padding';
 import { SegmentChecker, type SegmentCheckerOptions, type WalSource } from './segment-checker';
 import { isManualTimeline } from '../manual-runs/manual-timeline';
@@ -142,10 +142,7 @@ export class ArchiveStore {
 
   /** Scans the archive. `put`, `get` and `remove` do this implicitly. */
   async open(): Promise<void> {
-    await this.#withVolumeErrors(
-      'could not scan the WAL files',
-      async () => await this.#ensureOpen(),
-    );
+    await this.#withVolumeErrors('could not scan the WAL files', () => this.#ensureOpen());
   }
 
   /**
@@ -158,7 +155,9 @@ export class ArchiveStore {
     const name = formatWalFileName(file);
     return await this.#fileOperations.run(name, async () => {
       if (await isManualTimeline(dirname(path), file.timeline)) return 'declined';
-      const source = await openSource(path);
+      const source = await open(path, 'r').catch((error: unknown) => {
+        throw unreadableSourceError(path, error);
+      });
       try {
         return await this.#withVolumeErrors(`could not store ${name}`, async () => {
           await this.#ensureOpen();
@@ -192,10 +191,7 @@ export class ArchiveStore {
     const name = formatWalFileName(stored.file);
     return await this.#fileOperations.run(name, async () => {
       await this.open();
-      return await this.#withVolumeErrors(
-        `could not read ${name}`,
-        async () => await this.#verify(stored),
-      );
+      return await this.#withVolumeErrors(`could not read ${name}`, () => this.#verify(stored));
     });
   }
 
@@ -240,7 +236,7 @@ export class ArchiveStore {
    */
   async filesIn(folder: string): Promise<WalFileLocation[]> {
     const files = await this.#catalogue.filesIn(join(this.directory, WAL), folder);
-    return files.map((stored) => ({ stored, path: this.#pathOf(stored) }));
+    return files.map((stored) => this.locationOf(stored));
   }
 
   has(file: WalFile): boolean {
@@ -253,7 +249,7 @@ export class ArchiveStore {
    */
   locate(file: WalFile): WalFileLocation | null {
     const [stored] = this.#catalogue.find(file);
-    return stored === undefined ? null : { stored, path: this.#pathOf(stored) };
+    return stored === undefined ? null : this.locationOf(stored);
   }
 
   /** When the file was stored on this volume, in Unix milliseconds. Null if it is not archived. */
@@ -357,14 +353,8 @@ export class ArchiveStore {
     if (!hasFormat) await ARCHIVE_FORMAT.write(this.directory, {}).catch(() => undefined);
     await syncDirectory(this.directory);
     await syncDirectory(dirname(this.directory));
-    await this.#clearIncoming();
-  }
-
-  /**
-   * Empties `incoming`. Errors are ignored, because leftover files are harmless and an archive on a
-   * read-only volume must remain readable.
-   */
-  async #clearIncoming(): Promise<void> {
+    // Errors are ignored, because leftover files are harmless and an archive on a read-only volume
+    // must remain readable.
     const incoming = join(this.directory, INCOMING);
     for (const name of await readdir(incoming)) {
       await rm(join(incoming, name), { force: true }).catch(() => undefined);
@@ -502,7 +492,7 @@ export class ArchiveStore {
         return await this.#isAlreadyArchived(file, source, path);
       }
       if (await this.#isDamagedVersion(file, path, hash)) return true;
-      throw archiveConflictError(others, { path, hash, archive: this.directory });
+      throw archiveConflictError(others, path, hash, this.directory);
     }
     if (!(await pathExists(this.#pathOf(same)))) {
       this.#catalogue.remove(same);
@@ -582,34 +572,25 @@ export class ArchiveStore {
     throw error;
   }
 
+  /** Quarantines a corrupt file. It is removed from the catalogue even if it cannot be moved. */
   async #reject(stored: StoredWalFile, because: string): Promise<void> {
     const { file } = stored;
-    if (because === DISAPPEARED) {
-      this.#catalogue.remove(stored);
-      this.#folders.delete(walSubdirectory(file));
-    } else await this.#quarantine(stored);
+    this.#catalogue.remove(stored);
+    if (because === DISAPPEARED) this.#folders.delete(walSubdirectory(file));
+    else if (this.#options.isReadOnly !== true) {
+      // Ignore a failed rename. The corruption is reported anyway, and a read-only volume must still
+      // serve its other files.
+      const quarantinePath = join(this.directory, CORRUPT, formatStoredWalFileName(stored));
+      await rename(this.#pathOf(stored), quarantinePath).catch(() => undefined);
+    }
     if (!this.has(file)) this.losses.add(file, because === DISAPPEARED ? 'deleted' : 'damaged');
     this.#options.onCorrupt(stored, because);
-  }
-
-  /** Quarantines a corrupt file. It is removed from the catalogue even if it cannot be moved. */
-  async #quarantine(stored: StoredWalFile): Promise<void> {
-    this.#catalogue.remove(stored);
-    if (this.#options.isReadOnly === true) return;
-    const quarantinePath = join(this.directory, CORRUPT, formatStoredWalFileName(stored));
-    // Ignore a failed rename. The corruption is reported anyway, and a read-only volume must still
-    // serve its other files.
-    await rename(this.#pathOf(stored), quarantinePath).catch(() => undefined);
   }
 
   async #ensureSubdirectory(folder: string): Promise<void> {
     if (this.#folders.has(folder)) return;
     const wal = join(this.directory, WAL);
-    // Do not create parent directories. If `wal` has disappeared, the volume no longer holds the
-    // archive that was opened.
-    await mkdir(join(wal, folder), { mode: 0o700 }).catch((error: unknown) => {
-      if (getErrno(error) !== 'EEXIST') throw error;
-    });
+    await ensureSubdirectory(join(wal, folder));
     await syncDirectory(wal);
     this.#folders.add(folder);
   }
@@ -648,20 +629,12 @@ async function writeSynced(
 ): Promise<string> {
   const to = await open(path, 'wx', 0o600);
   try {
-    const filter = getCompressCommand(compression);
+    const filter = COMPRESS_COMMANDS[compression];
     const { sha256 } = await copyAndHashInput({ from, to, filter }, prepare);
     await to.sync();
     return sha256;
   } finally {
     await to.close();
-  }
-}
-
-async function openSource(path: string): Promise<FileHandle> {
-  try {
-    return await open(path, 'r');
-  } catch (error) {
-    throw unreadableSourceError(path, error);
   }
 }
 
@@ -675,11 +648,9 @@ const unreadableSourceError = (path: string, error: unknown): OperatingError =>
 
 function archiveConflictError(
   known: readonly StoredWalFile[],
-  {
-    path,
-    hash,
-    archive,
-  }: { readonly path: string; readonly hash: string; readonly archive: string },
+  path: string,
+  hash: string,
+  archive: string,
 ): OperatingError {
   const names = known.map(formatStoredWalFileName).join(', ');
   return new OperatingError(

@@ -235,7 +235,9 @@ export class Archiver {
     this.#jobs.set(name, job);
     this.#ahead.delete(name);
     // A failed job is retried when PostgreSQL requests the file.
-    job.catch(() => this.#forget(name, job));
+    job.catch(() => {
+      if (this.#jobs.get(name) === job) this.#jobs.delete(name);
+    });
     return job;
   }
 
@@ -254,10 +256,6 @@ export class Archiver {
       this.#running -= 1;
     }
     void this.archiveReadyFiles();
-  }
-
-  #forget(name: string, job: Promise<void>): void {
-    if (this.#jobs.get(name) === job) this.#jobs.delete(name);
   }
 
   /** Starts archiving the files that PostgreSQL will request next. */

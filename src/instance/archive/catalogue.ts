@@ -197,14 +197,6 @@ export class WalCatalogue {
       : segments;
   }
 
-  #segmentsOf(files: readonly StoredWalFile[]): SegmentInventory {
-    return createSegmentInventory(
-      files.flatMap(
-        ({ file }) => parseWalSegmentName(formatWalFileName(file), this.#segmentBytes) ?? [],
-      ),
-    );
-  }
-
   /** Adds a subdirectory's files to the index and returns the segments among them. */
   async #readFolder(
     directory: string,
@@ -221,7 +213,11 @@ export class WalCatalogue {
       .flatMap((name) => parseStoredWalFileName(name) ?? [])
       .filter(({ file }) => walSubdirectory(file) === folder);
     for (const stored of files) this.#insert(stored);
-    return this.#segmentsOf(files);
+    return createSegmentInventory(
+      files.flatMap(
+        ({ file }) => parseWalSegmentName(formatWalFileName(file), this.#segmentBytes) ?? [],
+      ),
+    );
   }
 }
 

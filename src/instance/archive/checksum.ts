@@ -5,7 +5,7 @@ import { finished } from 'node:stream/promises';
 import { truncateFileHash, type StoredWalFile } from '../../core/backups/archive/stored-files';
 import { OperatingError } from '../../core/base/errors';
 import { assertDecompressorInstalled } from './extract';
-import { getDecompressCommand, type CompressionCommand } from './filters';
+import { DECOMPRESS_COMMANDS, type CompressionCommand } from './filters';
 import { computeDigest } from '../../adapters/thread-hash';
 import { runProgram } from '../../adapters/postgres/programs';
 
@@ -17,7 +17,7 @@ export async function detectWalFileCorruption(
   stored: StoredWalFile,
 ): Promise<string | null> {
   const { size } = await stat(path);
-  const filter = size === 0 ? null : getDecompressCommand(stored.compression);
+  const filter = size === 0 ? null : DECOMPRESS_COMMANDS[stored.compression];
   if (filter !== null) await assertDecompressorInstalled({ path, stored });
   const digest = await (filter === null ? hashFile(path, size) : hashDecompressed(path, filter));
   if (digest === null) return `${stored.compression} could not decompress the file`;

@@ -8,8 +8,8 @@ import { open, type FileHandle } from 'node:fs/promises';
 import { spawnChild } from '../../adapters/child-process/spawn';
 import { type Compression } from '../../core/backups/archive/stored-files';
 import {
+  DECOMPRESS_COMMANDS,
   CompressionProcess,
-  getDecompressCommand,
   isCompressionProcessError,
   type CompressionCommand,
 } from './filters';
@@ -47,14 +47,14 @@ export async function copyAndHashInput(
   prepare?: ChunkHandler,
 ): Promise<FileDigest> {
   const digest = new DigestBuilder();
-  await copy(copying, (chunk) => digest.update(chunk), prepare);
+  await copy(copying, digest, prepare);
   return digest.result;
 }
 
 /** Copies a file and returns the digest of the output. `to` must also be open for reading. */
 export async function copyAndHashOutput(copying: FileCopyOptions): Promise<FileDigest> {
   if (copying.filter === null) return await copyAndHashInput(copying);
-  await copy(copying, () => undefined);
+  await copy(copying, null);
   return await computeFileDigest(copying.to);
 }
 
@@ -77,7 +77,7 @@ export async function* readDecompressed(
   path: string,
   compression: Compression,
 ): AsyncGenerator<Buffer> {
-  const [program, ...options] = getDecompressCommand(compression) ?? [];
+  const [program, ...options] = DECOMPRESS_COMMANDS[compression] ?? [];
   if (program === undefined) {
     yield* readFileRange(path);
     return;
@@ -105,30 +105,20 @@ type ChunkHandler = (chunk: Buffer) => void;
 
 async function copy(
   { from, to, filter }: FileCopyOptions,
-  onRead: ChunkHandler,
+  digest: DigestBuilder | null,
   prepare?: ChunkHandler,
 ): Promise<void> {
-  if (filter === null) {
-    for await (const chunk of readChunks(from)) {
-      prepare?.(chunk);
-      const written = writeWhole(to, chunk);
-      onRead(chunk);
-      await written;
-    }
-    return;
-  }
-  const process = new CompressionProcess(filter, to);
+  const process = filter === null ? null : new CompressionProcess(filter, to);
   try {
     for await (const chunk of readChunks(from)) {
       prepare?.(chunk);
-      const written = process.write(chunk);
-      onRead(chunk);
+      const written = process === null ? writeWhole(to, chunk) : process.write(chunk);
+      digest?.update(chunk);
       await written;
     }
-    process.endInput();
-    await process.done();
+    await process?.finish();
   } catch (error) {
-    process.kill();
+    process?.kill();
     if (isCompressionProcessError(error)) await assertWritable(to);
     throw error;
   }

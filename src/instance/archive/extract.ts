@@ -3,10 +3,10 @@ import { type FileHandle, open, rename, rm } from 'node:fs/promises';
 import { KeyedQueue } from '../../adapters/keyed-queue';
 import { truncateFileHash, type StoredWalFile } from '../../core/backups/archive/stored-files';
 import { errorMessage, OperatingError } from '../../core/base/errors';
-import { copyAndHashOutput, type FileDigest } from './copy';
+import { copyAndHashOutput } from './copy';
 import {
+  DECOMPRESS_COMMANDS,
   listAvailableCompressionMethods,
-  getDecompressCommand,
   isCompressionProcessError,
 } from './filters';
 import { getErrno, isReadError } from './volume-errors';
@@ -46,7 +46,9 @@ async function extract(options: WalExtractionOptions): Promise<string | null> {
     if (isCompressionProcessError(error)) {
       return `${stored.compression} could not decompress the file: ${errorMessage(error)}`;
     }
-    throw getErrno(error) === null || isReadError(error) ? error : extractionError(options, error);
+    if (getErrno(error) === null || isReadError(error)) throw error;
+    const message = `could not extract ${path} to ${destination}: ${errorMessage(error)}. Check the free disk space at the destination and the kernel log.`;
+    throw new OperatingError('transient', 'WalFileNotWritten', message, error);
   } finally {
     await from.close();
     await rm(temporary, { force: true });
@@ -60,23 +62,16 @@ async function decompressTo(
 ): Promise<string | null> {
   const to = await open(temporary, 'w+', 0o600);
   try {
-    const filter = getDecompressCommand(stored.compression);
-    return describeCorruption(await copyAndHashOutput({ from, to, filter }), stored, segmentBytes);
+    const filter = DECOMPRESS_COMMANDS[stored.compression];
+    const { sha256, bytes } = await copyAndHashOutput({ from, to, filter });
+    if (truncateFileHash(sha256) !== stored.hash) {
+      return `checksum mismatch: the SHA-256 prefix is ${truncateFileHash(sha256)}, expected ${stored.hash}`;
+    }
+    const isWhole = stored.file.kind !== 'segment' || bytes === segmentBytes;
+    return isWhole ? null : `invalid WAL segment size: ${bytes} bytes, expected ${segmentBytes}`;
   } finally {
     await to.close();
   }
-}
-
-function describeCorruption(
-  { sha256, bytes }: FileDigest,
-  { file, hash }: StoredWalFile,
-  segmentBytes: number,
-): string | null {
-  if (truncateFileHash(sha256) !== hash) {
-    return `checksum mismatch: the SHA-256 prefix is ${truncateFileHash(sha256)}, expected ${hash}`;
-  }
-  const isWhole = file.kind !== 'segment' || bytes === segmentBytes;
-  return isWhole ? null : `invalid WAL segment size: ${bytes} bytes, expected ${segmentBytes}`;
 }
 
 /**
@@ -93,12 +88,4 @@ export async function assertDecompressorInstalled({
     'CompressionUnavailable',
     `could not decompress ${path}: ${stored.compression} is not installed. Use an image that includes this program.`,
   );
-}
-
-function extractionError(
-  { path, destination }: WalExtractionOptions,
-  error: unknown,
-): OperatingError {
-  const message = `could not extract ${path} to ${destination}: ${errorMessage(error)}. Check the free disk space at the destination and the kernel log.`;
-  return new OperatingError('transient', 'WalFileNotWritten', message, error);
 }

@@ -17,24 +17,19 @@ export type CompressionCommand = readonly [program: string, ...programArguments:
  * not delayed. zstd runs single-threaded, because multithreading would use 25% more CPU on files
  * that compress quickly anyway.
  */
-const COMPRESS_COMMANDS: Readonly<Record<Compression, CompressionCommand | null>> = {
+export const COMPRESS_COMMANDS: Readonly<Record<Compression, CompressionCommand | null>> = {
   none: null,
   gzip: ['gzip', '-1', '-c'],
   lz4: ['lz4', '-q', '-1', '-c'],
   zstd: ['zstd', '-q', '-1', '--single-thread', '-c'],
 };
 
-const DECOMPRESS_COMMANDS: Readonly<Record<Compression, CompressionCommand | null>> = {
+export const DECOMPRESS_COMMANDS: Readonly<Record<Compression, CompressionCommand | null>> = {
   none: null,
   gzip: ['gzip', '-d', '-c'],
   lz4: ['lz4', '-q', '-d', '-c'],
   zstd: ['zstd', '-q', '-d', '-c'],
 };
-
-export const getCompressCommand = (compression: Compression): CompressionCommand | null =>
-  COMPRESS_COMMANDS[compression];
-export const getDecompressCommand = (compression: Compression): CompressionCommand | null =>
-  DECOMPRESS_COMMANDS[compression];
 
 let available: Promise<readonly Compression[]> | null = null;
 
@@ -80,15 +75,12 @@ export class CompressionProcess {
     await Promise.race([written, this.#ended]);
   }
 
-  endInput(): void {
-    this.#child.stdin.end();
-  }
-
   /**
-   * Waits for a successful exit. Throws `FilterRefused` on a nonzero status, and `FilterFailed` if
-   * the program could not start or was killed. Both errors include the end of stderr.
+   * Ends the input and waits for a successful exit. Throws `FilterRefused` on a nonzero status, and
+   * `FilterFailed` if the program could not start or was killed. Both errors include the end of stderr.
    */
-  async done(): Promise<void> {
+  async finish(): Promise<void> {
+    this.#child.stdin.end();
     const end = await this.#ended;
     if (end === 0) return;
     const detail =
@@ -108,9 +100,7 @@ export const isCompressionProcessError = (error: unknown): boolean =>
 
 async function findAvailable(): Promise<readonly Compression[]> {
   const all = Object.keys(COMPRESS_COMMANDS) as Compression[];
-  const works = await Promise.all(
-    all.map(async (each) => await isAvailable(COMPRESS_COMMANDS[each])),
-  );
+  const works = await Promise.all(all.map((each) => isAvailable(COMPRESS_COMMANDS[each])));
   return all.filter((_, index) => works[index]);
 }
 

@@ -11,6 +11,7 @@ import {
   type WalPositionSample,
 } from '../../core/backups/archive/archive-lag';
 import {
+  segmentFile,
   segmentFileEndLsn,
   formatSegmentName,
   parseWalFileName,
@@ -153,9 +154,8 @@ export class OpenSegmentArchiver {
       if (this.#contains(end)) this.#archived = observed;
       this.#failure = null;
     } catch (error) {
-      const before = this.#failure;
       const reason = error instanceof OperatingError ? error.code : 'ArchiveFailed';
-      const sinceMs = before?.sinceMs ?? Date.now();
+      const sinceMs = this.#failure?.sinceMs ?? Date.now();
       this.#failure = { file: end.lsn, reason, message: errorMessage(error), sinceMs };
       throw error;
     }
@@ -214,16 +214,11 @@ export class OpenSegmentArchiver {
   #archivedEnd({ timeline, lsn }: WalEndPosition): Position | null {
     const { archiver, store, segmentBytes } = this.#options;
     const { lastArchived, failure } = archiver.state;
-    const segment = formatSegmentName(
-      { timeline, number: segmentNumberBeforeLsn(lsn, segmentBytes) },
-      segmentBytes,
-    );
-    if (failure === null && store.has({ kind: 'segment', timeline, segment })) {
-      return { timeline, lsn };
-    }
+    const number = segmentNumberBeforeLsn(lsn, segmentBytes);
+    const file = segmentFile({ timeline, number }, segmentBytes);
+    if (failure === null && store.has(file)) return { timeline, lsn };
     const open = this.#segment.end;
-    const isInvalid = store.isInvalid({ kind: 'segment', timeline, segment });
-    const whole = isInvalid ? '' : (lastArchived?.file ?? '');
+    const whole = store.isInvalid(file) ? '' : (lastArchived?.file ?? '');
     const wholeLsn =
       parseWalFileName(whole)?.timeline === timeline
         ? segmentFileEndLsn(whole, segmentBytes)

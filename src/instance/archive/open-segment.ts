@@ -8,29 +8,19 @@
  * record, so a truncated copy is valid up to that point. The copy is deleted after the complete
  * segment has been archived. It stops growing at a damaged record.
  */
-import {
-  mkdir,
-  open,
-  readdir,
-  readFile,
-  rename,
-  rm,
-  stat,
-  truncate,
-  writeFile,
-} from 'node:fs/promises';
+import { open, readdir, readFile, rename, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { isOpenSegmentObsolete, type WalEndPosition } from '../../core/backups/archive/archive-lag';
 import {
+  type SegmentFile,
   formatSegmentName,
   parseWalFileName,
   formatWalFileName,
   segmentNumberBeforeLsn,
   segmentStartLsn,
-  type WalFile,
 } from '../../core/backups/archive/wal-files';
 import { advanceLsn, offsetInSegment } from '../../core/postgres/lsn';
 import { type ArchiveStore } from './archive-store';
@@ -44,7 +34,7 @@ import {
   readWal,
   type CheckedWal,
 } from './open-segment-source';
-import { getOpenSegmentDirectory } from './salvage';
+import { ensureSubdirectory, sizeOf, getOpenSegmentDirectory } from './salvage';
 
 export interface OpenSegmentCopierOptions {
   readonly store: Pick<ArchiveStore, 'directory' | 'has' | 'isInvalid' | 'checker' | 'noteDamage'>;
@@ -62,8 +52,6 @@ interface Copy extends CheckedWal {
   /** The range of the last write, until it has been compared with `pg_wal` a second time. */
   readonly unconfirmed?: { readonly from: number; readonly checksumBefore: number } | null;
 }
-
-type SegmentFile = Extract<WalFile, { kind: 'segment' }>;
 
 export interface OpenSegmentDamage {
   readonly file: SegmentFile;
@@ -104,11 +92,11 @@ export class OpenSegmentCopier {
   get copied(): { readonly name: string; readonly path: string; readonly bytes: number } | null {
     if (this.#copy === null || this.#copy.bytes === 0) return null;
     const { name, bytes } = this.#copy;
-    return {
-      name,
-      bytes,
-      path: join(getOpenSegmentDirectory(this.#options.store.directory), name),
-    };
+    return { name, bytes, path: this.#pathOf(name) };
+  }
+
+  #pathOf(name: string): string {
+    return join(getOpenSegmentDirectory(this.#options.store.directory), name);
   }
 
   /**
@@ -187,8 +175,7 @@ export class OpenSegmentCopier {
   async verify(): Promise<void> {
     const copy = this.#lastCopy;
     if (copy === null) return;
-    const { name: segment, timeline } = copy;
-    if (this.#options.store.has({ kind: 'segment', timeline, segment })) return;
+    if (this.#options.store.has(fileOf(copy))) return;
     let isIntact = false;
     try {
       isIntact = (await this.#isIntact(copy)) || (await this.#adoptRewritten(copy));
@@ -199,7 +186,7 @@ export class OpenSegmentCopier {
 
   /** A restore adds the last WAL of a stopped server to the copy. A repair would cut it off again. */
   async #adoptRewritten(copy: Copy & { readonly end: WalEndPosition }): Promise<boolean> {
-    const path = join(getOpenSegmentDirectory(this.#options.store.directory), copy.name);
+    const path = this.#pathOf(copy.name);
     const found = await stat(path).catch(fallbackIfNotFound(null));
     if (found === null || found.size <= copy.bytes) return false;
     const data = await readFile(path);
@@ -233,7 +220,7 @@ export class OpenSegmentCopier {
    * archived even though recovery could not replay it.
    */
   async #isIntact({ name, bytes, checksum, mtimeMs }: Copy, isSuspect = false): Promise<boolean> {
-    const path = join(getOpenSegmentDirectory(this.#options.store.directory), name);
+    const path = this.#pathOf(name);
     const found = await stat(path).catch(fallbackIfNotFound(null));
     if (found?.size !== bytes || found.mtimeMs !== mtimeMs) return false;
     if (!isSuspect && performance.now() - this.#verifiedAtMs < VERIFY_EVERY_MS) return true;
@@ -268,20 +255,13 @@ export class OpenSegmentCopier {
     ) {
       return true;
     }
-    const known = await stat(join(getOpenSegmentDirectory(store.directory), name)).catch(
-      fallbackIfNotFound(null),
-    );
-    return known !== null && known.size > bytes;
+    return (await sizeOf(this.#pathOf(name))) > bytes;
   }
 
   async #begin(file: SegmentFile, bytes: number, expectedChecksum?: number): Promise<Copy> {
     const { segment: name, timeline } = file;
     const folder = getOpenSegmentDirectory(this.#options.store.directory);
-    // Do not create parent directories, because an archive directory that has disappeared must not
-    // be recreated.
-    await mkdir(folder, { mode: 0o700 }).catch((error: unknown) => {
-      if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
-    });
+    await ensureSubdirectory(folder);
     const temporary = join(folder, `${name}${NEW}`);
     await rm(temporary, { force: true });
     const empty = { name, timeline, ...beginCheckedWal(this.#options.store, file) };
@@ -299,21 +279,13 @@ export class OpenSegmentCopier {
 
   /** The length of a damaged copy, for example from an earlier release, is proof of later WAL. */
   async #noteIfShortened(file: SegmentFile, bytes: number): Promise<void> {
-    const { store } = this.#options;
-    const path = join(getOpenSegmentDirectory(store.directory), file.segment);
-    const known = await stat(path).catch(fallbackIfNotFound(null));
-    if (known !== null && known.size > bytes) await store.noteDamage(file, known.size);
+    const known = await sizeOf(this.#pathOf(file.segment));
+    if (known > bytes) await this.#options.store.noteDamage(file, known);
   }
 
   async #append(copy: Copy, to: number): Promise<Copy> {
-    const { store, walDirectory } = this.#options;
-    const path = join(getOpenSegmentDirectory(store.directory), copy.name);
-    return await this.#copyInto(
-      path,
-      'r+',
-      copy,
-      readWal(join(walDirectory, copy.name), copy.bytes, to),
-    );
+    const chunks = readWal(join(this.#options.walDirectory, copy.name), copy.bytes, to);
+    return await this.#copyInto(this.#pathOf(copy.name), 'r+', copy, chunks);
   }
 
   async #copyInto(
@@ -350,7 +322,7 @@ export class OpenSegmentCopier {
 
 /** A partial copy of a segment that has not been archived in full. */
 export interface PartialSegment {
-  readonly file: Extract<WalFile, { kind: 'segment' }>;
+  readonly file: SegmentFile;
   readonly path: string;
   readonly bytes: number;
   readonly atMs: number;

@@ -36,6 +36,11 @@ const IGNORE_DAMAGED_MS = 10 * 60_000;
 
 const OPEN_COPY_TIMEOUT_MS = 5000;
 
+interface DownloadTarget {
+  readonly database: DatabaseSystemIdentity;
+  readonly destination: string;
+}
+
 export class PeerArchives {
   readonly #client: Pick<PeerClient, 'listArchive' | 'openArchived'>;
   readonly #log: Pick<Log, 'warn'>;
@@ -127,10 +132,7 @@ export class PeerArchives {
    */
   async fetch(
     file: WalFile,
-    {
-      database,
-      destination,
-    }: { readonly database: DatabaseSystemIdentity; readonly destination: string },
+    target: DownloadTarget,
     signal: AbortSignal,
     peers = this.#names,
   ): Promise<PeerFetchResult> {
@@ -138,8 +140,8 @@ export class PeerArchives {
     for (const peer of peers) {
       const holdings = this.#walInventories.get(peer);
       if (holdings === undefined) isCertain = false;
-      if (holdings === undefined || !peerHasFile(holdings, file, database)) continue;
-      const answer = await this.#fetchFrom(peer, file, { database, destination, signal });
+      if (holdings === undefined || !peerHasFile(holdings, file, target.database)) continue;
+      const answer = await this.#fetchFrom(peer, file, target, signal);
       if (answer === 'fetched') return answer;
       if (answer === 'unreachable') isCertain = false;
     }
@@ -154,16 +156,13 @@ export class PeerArchives {
   /** Downloads each running peer's copy of an open segment, which is requested as a partial file. */
   async readOpenCopies(
     { timeline, segment }: Extract<WalFile, { kind: 'segment' }>,
-    options: { readonly database: DatabaseSystemIdentity; readonly destination: string },
+    { database, destination: prefix }: DownloadTarget,
   ): Promise<readonly Buffer[]> {
     const copies = this.#names.map(async (peer) => {
-      const destination = `${options.destination}.${peer}`;
+      const destination = `${prefix}.${peer}`;
       const signal = createTimeoutSignal(OPEN_COPY_TIMEOUT_MS);
-      const answer = await this.#fetchFrom(
-        peer,
-        { kind: 'partial', timeline, segment },
-        { ...options, destination, signal },
-      );
+      const file = { kind: 'partial', timeline, segment } as const;
+      const answer = await this.#fetchFrom(peer, file, { database, destination }, signal);
       return answer === 'fetched'
         ? [await readFile(destination).finally(() => rm(destination))]
         : [];
@@ -174,15 +173,8 @@ export class PeerArchives {
   async #fetchFrom(
     peer: string,
     file: WalFile,
-    {
-      database: { systemIdentifier, segmentBytes },
-      destination,
-      signal,
-    }: {
-      readonly database: DatabaseSystemIdentity;
-      readonly destination: string;
-      readonly signal: AbortSignal;
-    },
+    { database: { systemIdentifier, segmentBytes }, destination }: DownloadTarget,
+    signal: AbortSignal,
   ): Promise<PeerFetchResult> {
     const name = formatWalFileName(file);
     const answer = await this.#client.openArchived(peer, { file: name, systemIdentifier }, signal);

@@ -47,6 +47,12 @@ interface RemainingWalContext {
   readonly readPeerCopies: (file: SegmentFile) => Promise<readonly Buffer[]>;
 }
 
+interface WalAndArchive<Used extends keyof ArchiveStore> {
+  readonly store: Pick<ArchiveStore, Used>;
+  readonly segmentBytes: number;
+  readonly walDirectory: string;
+}
+
 const list = (path: string): Promise<string[]> => readdir(path).catch(fallbackIfNotFound([]));
 
 /** Lists the files that are `.ready` or `.done`. */
@@ -75,15 +81,7 @@ async function listUnmarkedSegments(
  */
 export async function archiveUnmarkedSegments(
   current: WalSegment,
-  {
-    store,
-    segmentBytes,
-    walDirectory,
-  }: {
-    readonly store: Pick<ArchiveStore, 'checker' | 'has' | 'put'>;
-    readonly segmentBytes: number;
-    readonly walDirectory: string;
-  },
+  { store, segmentBytes, walDirectory }: WalAndArchive<'checker' | 'has' | 'put'>,
 ): Promise<void> {
   const { timeline } = current;
   const historyPath = join(walDirectory, timelineHistoryFileName(timeline));
@@ -125,14 +123,10 @@ export async function findLastMarkedSegment(
 /** PostgreSQL must be stopped. */
 export async function archiveUnfinishedSegments(context: RemainingWalContext): Promise<void> {
   const { walDirectory, database, next } = context;
-  const [manualTimeline, unmarked] =
-    walDirectory === null
-      ? [null, []]
-      : [
-          await readManualTimeline(walDirectory),
-          await listUnmarkedSegments(walDirectory, database.segmentBytes),
-        ];
-  const manual = manualTimeline ?? Infinity;
+  const manual =
+    (walDirectory === null ? null : await readManualTimeline(walDirectory)) ?? Infinity;
+  const unmarked =
+    walDirectory === null ? [] : await listUnmarkedSegments(walDirectory, database.segmentBytes);
   const segments = unmarked.filter((each) => each.timeline < manual);
   const timeline = Math.max(segments.at(-1)?.timeline ?? 0, next?.timeline ?? 0);
   const candidates = createSegmentInventory(
@@ -215,12 +209,8 @@ export async function reachesPosition(
   );
   if (data?.length !== segmentBytes) return false;
   const { writtenBytes } = findSegmentEnd(data, segment, database);
-  return (
-    along(end).compare(
-      advanceLsn(segmentStartLsn(segment.number, segmentBytes), writtenBytes),
-      end.lsn,
-    ) >= 0
-  );
+  const writtenLsn = advanceLsn(segmentStartLsn(segment.number, segmentBytes), writtenBytes);
+  return along(end).compare(writtenLsn, end.lsn) >= 0;
 }
 
 export const isWalEmptied = async (walDirectory: string): Promise<boolean> =>
@@ -231,15 +221,7 @@ export const isWalEmptied = async (walDirectory: string): Promise<boolean> =>
  * supplies only complete segments, so a standby could otherwise be promoted without its last commits.
  */
 export async function refillEmptiedWal(
-  {
-    store,
-    segmentBytes,
-    walDirectory,
-  }: {
-    readonly store: Pick<ArchiveStore, 'directory' | 'has'>;
-    readonly segmentBytes: number;
-    readonly walDirectory: string;
-  },
+  { store, segmentBytes, walDirectory }: WalAndArchive<'directory' | 'has'>,
   isWanted: (file: WalFile) => boolean,
 ): Promise<string | null> {
   if (!(await isWalEmptied(walDirectory))) return null;

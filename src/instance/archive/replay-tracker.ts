@@ -33,14 +33,10 @@ export class ArchiveReplayTracker {
 
   /** Start of the segment that PostgreSQL last waited for, or null if it has not waited yet. */
   lsn(segmentBytes: number | null): Lsn | null {
-    return startOf(this.#awaited, segmentBytes);
+    if (this.#awaited === null || segmentBytes === null) return null;
+    const segment = parseWalSegmentName(this.#awaited, segmentBytes);
+    return segment === null ? null : segmentStartLsn(segment.number, segmentBytes);
   }
-}
-
-function startOf(name: string | null, segmentBytes: number | null): Lsn | null {
-  if (name === null || segmentBytes === null) return null;
-  const segment = parseWalSegmentName(name, segmentBytes);
-  return segment === null ? null : segmentStartLsn(segment.number, segmentBytes);
 }
 
 /** Compares segment names, ignoring the timeline in the first eight characters. */

@@ -7,9 +7,8 @@
 import { access } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import {
-  formatSegmentName,
+  segmentFile,
   parseWalSegmentName,
-  parseWalFileName,
   formatWalFileName,
   type WalFile,
 } from '../../core/backups/archive/wal-files';
@@ -281,11 +280,8 @@ export class WalRestorer {
 function nextSegments(file: WalFile, segmentBytes: number): readonly WalFile[] {
   const segment = parseWalSegmentName(formatWalFileName(file), segmentBytes);
   if (segment === null) return [];
-  return Array.from({ length: PREFETCH_SEGMENTS }, (_, index) => index + 1).flatMap(
-    (distance) =>
-      parseWalFileName(
-        formatSegmentName({ ...segment, number: segment.number + distance }, segmentBytes),
-      ) ?? [],
+  return Array.from({ length: PREFETCH_SEGMENTS }, (_, index) =>
+    segmentFile({ ...segment, number: segment.number + index + 1 }, segmentBytes),
   );
 }
 

@@ -12,7 +12,7 @@ export const getOpenSegmentDirectory = (archive: string): string => join(archive
 export const openCopyPath = (archive: string, file: WalFile): string =>
   join(getOpenSegmentDirectory(archive), formatWalFileName(file));
 
-const sizeOf = async (path: string): Promise<number> =>
+export const sizeOf = async (path: string): Promise<number> =>
   (await stat(path).catch(fallbackIfNotFound(null)))?.size ?? 0;
 
 /**
@@ -59,11 +59,19 @@ export async function salvageSegment(
   }
 }
 
-/** Moves a file into a directory of the archive that may not exist yet. */
-export async function moveDurably(from: string, to: string): Promise<void> {
-  await mkdir(dirname(to), { mode: 0o700 }).catch((error: unknown) => {
+/**
+ * Creates a directory unless it exists. Its parents are not created, because an archive that has
+ * disappeared must not be recreated: a different file system may be mounted now.
+ */
+export async function ensureSubdirectory(path: string): Promise<void> {
+  await mkdir(path, { mode: 0o700 }).catch((error: unknown) => {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
   });
+}
+
+/** Moves a file into a directory of the archive that may not exist yet. */
+export async function moveDurably(from: string, to: string): Promise<void> {
+  await ensureSubdirectory(dirname(to));
   await syncDirectory(dirname(dirname(to)));
   await rename(from, to);
   await syncDirectory(dirname(to));

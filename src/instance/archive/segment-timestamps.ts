@@ -1,7 +1,7 @@
 /** Maps LSNs to times, using the modification times of archived segments. */
 import { type TimestampedWalPosition } from '../../core/backups/archive/choose-backup';
 import { type SegmentInventory } from '../../core/model/types/archive';
-import { formatSegmentName, segmentEndLsn } from '../../core/backups/archive/wal-files';
+import { segmentFile, segmentEndLsn } from '../../core/backups/archive/wal-files';
 import { type ArchiveStore } from './archive-store';
 
 /**
@@ -17,8 +17,7 @@ export async function readSegmentTimestamps(
   const milestones: TimestampedWalPosition[] = [];
   for (const { timeline, from, to } of inventory) {
     for (const number of new Set([from, to])) {
-      const segment = formatSegmentName({ timeline, number }, segmentBytes);
-      const atMs = await store.storedAtMs({ kind: 'segment', timeline, segment });
+      const atMs = await store.storedAtMs(segmentFile({ timeline, number }, segmentBytes));
       if (atMs !== null) {
         milestones.push({ timeline, lsn: segmentEndLsn(number, segmentBytes), atMs });
       }

@@ -99,11 +99,8 @@ export class WalServer {
     if (isStopping === this.#isStopping) return;
     this.#isStopping = isStopping;
     this.#context.current?.archiver.stopping(isStopping);
-    setMarkerFile(
-      shutdownMarkerPath(this.#context.options.socket),
-      isStopping,
-      this.#context.options.log,
-    );
+    const { socket, log } = this.#context.options;
+    setMarkerFile(shutdownMarkerPath(socket), isStopping, log);
   }
 
   /**

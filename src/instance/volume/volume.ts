@@ -301,8 +301,9 @@ export async function clearPrimaryTerm(volume: string): Promise<void> {
 /** Records that the new primary has all commits from this server's last term as primary. */
 export async function markTermLossless(volume: string): Promise<void> {
   const { primaryTerm } = await readVolumeMarkers(volume);
-  if (primaryTerm !== null)
-    {await PRIMARY_TERM.write(volume, { term: primaryTerm, isLossless: true });}
+  if (primaryTerm !== null) {
+    await PRIMARY_TERM.write(volume, { term: primaryTerm, isLossless: true });
+  }
 }
 
 /** Persists an override of `synchronous_standby_names`. Pass null to remove it. */
@@ -428,8 +429,7 @@ async function clearUnfinished(volume: string): Promise<void> {
   await rm(join(volume, TAG), { force: true });
   await rm(join(volume, RESTORE_FILE_NAMES.journal), { force: true });
   await syncDirectory(volume);
-  await removeLargeTree(join(volume, UNFINISHED));
-  await syncDirectory(volume);
+  await remove(volume, UNFINISHED);
 }
 
 async function classifyByTag(volume: string, owner: VolumeOwner): Promise<VolumeReport> {
