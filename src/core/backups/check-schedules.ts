@@ -23,16 +23,12 @@ export function checkBackupSchedules(spec: SpecDraft): ValidationFinding[] {
     ...checkTime('spec.update.window', update?.window ?? {}),
     ...checkTime(at, drill),
     ...checkServer(at, drill, names),
-    ...(drill.remote === true && (archive === undefined || !('remote' in archive))
-      ? [
-          createFieldError(
-            `${at}.remote`,
-            NO_COPIES,
-            'configure `archive.remote`, or set `remote: false`',
-          ),
-        ]
-      : []),
   ];
+  if (drill.remote === true && (archive === undefined || !('remote' in archive))) {
+    const message = 'an off-site restore drill requires an off-site destination';
+    const hint = 'configure `archive.remote`, or set `remote: false`';
+    findings.push(createFieldError(`${at}.remote`, message, hint));
+  }
   const ofSchedules = (backup?.schedules ?? []).flatMap((schedule, index) => {
     if (schedule === undefined) return [];
     const at = `spec.backup.schedules[${index}]`;
@@ -45,8 +41,6 @@ export function checkBackupSchedules(spec: SpecDraft): ValidationFinding[] {
   });
   return [...ofSchedules, ...findings];
 }
-
-const NO_COPIES = 'an off-site restore drill requires an off-site destination';
 
 function checkName(
   at: string,
@@ -68,27 +62,18 @@ function checkTime(
   { schedule, timeZone }: Pick<ScheduleDraft, 'schedule' | 'timeZone'>,
 ): ValidationFinding[] {
   const because = schedule === undefined ? null : validateCronExpression(schedule);
-  const isKnown = timeZone === undefined || isTimeZone(timeZone);
-  return [
-    ...(because === null
-      ? []
-      : [
-          createFieldError(
-            `${at}.schedule`,
-            `invalid schedule ${quoteForMessage(schedule ?? '')}: ${because}`,
-            'use a cron expression, such as "0 2 * * *" for daily at 02:00',
-          ),
-        ]),
-    ...(isKnown
-      ? []
-      : [
-          createFieldError(
-            `${at}.timeZone`,
-            `unknown time zone ${quoteForMessage(timeZone)}`,
-            'use an IANA name, such as Europe/Berlin or UTC',
-          ),
-        ]),
-  ];
+  const findings: ValidationFinding[] = [];
+  if (because !== null) {
+    const message = `invalid schedule ${quoteForMessage(schedule ?? '')}: ${because}`;
+    const hint = 'use a cron expression, such as "0 2 * * *" for daily at 02:00';
+    findings.push(createFieldError(`${at}.schedule`, message, hint));
+  }
+  if (timeZone !== undefined && !isTimeZone(timeZone)) {
+    const message = `unknown time zone ${quoteForMessage(timeZone)}`;
+    const hint = 'use an IANA name, such as Europe/Berlin or UTC';
+    findings.push(createFieldError(`${at}.timeZone`, message, hint));
+  }
+  return findings;
 }
 
 function checkServer(

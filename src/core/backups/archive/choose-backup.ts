@@ -11,6 +11,7 @@ import {
   isInTimelineHistory,
   type TimelineHistoryFiles,
   listAbandonedTimelines,
+  type TimelineHistory,
 } from '../../postgres/timelines';
 import { type AbandonedTimeline } from '../../postgres/replication-types';
 import { describeRecoveryTarget } from '../restore/target';
@@ -69,7 +70,7 @@ export type BackupSelection =
        * prevent further replay.
        */
       readonly replayRange: Pick<UsableBackup, 'untilLsn' | 'missingSegments'>;
-      /** Why recovery might not reach the target, or null if there is no known risk. */
+      /** Why a recovery to the end of the WAL stops early, or null. */
       readonly caveat: string | null;
       /** Fallback backups, newest first, in case the target precedes the chosen one. */
       readonly fallbacks: readonly BaseBackup[];
@@ -88,26 +89,38 @@ export function chooseBackup(request: RestoreRequest, archive: RestorableArchive
   const timeline = resolveTargetTimeline(request, archive);
   const window = computeRecoveryWindow(archive, archive.histories, timeline);
   const usable = window.backups.filter(isUsableBackup).toReversed();
-  const lineage = findTimelineHistory(timeline, archive.histories) ?? window;
+  const lineage = findTimelineHistory(timeline, archive.histories);
+  const refuse = (because: string): BackupSelection => ({
+    kind: 'refused',
+    because: `${because}. ${describeRecoveryWindow(window, archive)}`,
+  });
+  if (lineage === null) return refuse(noBackupReason(request, window));
   const before = usable.filter(({ backup }) => endsBefore(backup, request, lineage));
   const chosen =
     request.backup === null ? before[0] : before.find(({ backup }) => backup.id === request.backup);
-  if (chosen === undefined) return rejectTarget(noBackupReason(request, window), window, archive);
-  const verdict = checkReachability(chosen, request, { archive, window, lineage });
-  if (verdict.kind === 'unreachable') return rejectTarget(verdict.because, window, archive);
-  const isSearched = request.backup === null && hasUnknownPosition(request);
-  const fallbacks = isSearched ? before.slice(1).map(({ backup }) => backup) : [];
-  const segments = segmentsTo(timeline, archive);
-  const walEndsAtLsn = walEndLowerBound(segments, chosen, archive);
-  const { caveat } = verdict;
+  if (chosen === undefined) return refuse(noBackupReason(request, window));
+
+  const { target } = request;
   const { backup, untilLsn, missingSegments } = chosen;
-  const replayPath = {
+  const end = describeEnd(chosen, archive);
+  if (isKnownToBeBeyond(target, untilLsn, lineage, archive)) {
+    return refuse(`the recovery target (${describeRecoveryTarget(target)}) is unreachable: ${end}`);
+  }
+  const isSearched = request.backup === null && hasUnknownPosition(request);
+  const segments = intersectSegmentInventories(
+    filterSegmentsByTimelineHistory(lineage, archive.segmentBytes),
+    archive.inventory,
+  );
+  return {
+    kind: 'chosen',
+    backup,
     timeline,
     segments,
-    walEndsAtLsn,
+    walEndsAtLsn: walEndLowerBound(segments, chosen, archive),
     replayRange: { untilLsn, missingSegments },
+    caveat: target.point.kind === 'latest' && missingSegments !== null ? end : null,
+    fallbacks: isSearched ? before.slice(1).map((each) => each.backup) : [],
   };
-  return { kind: 'chosen', backup, ...replayPath, caveat, fallbacks };
 }
 
 /**
@@ -139,11 +152,8 @@ export function describeUnreachableRecoveryTarget(
   request: RestoreRequest,
   archive: RestorableArchive,
 ): string {
-  const window = computeRecoveryWindow(
-    archive,
-    archive.histories,
-    resolveTargetTimeline(request, archive),
-  );
+  const timeline = resolveTargetTimeline(request, archive);
+  const window = computeRecoveryWindow(archive, archive.histories, timeline);
   return `${because}. ${describeRecoveryWindow(window, archive)}`;
 }
 
@@ -182,17 +192,6 @@ export function findAbandonedTimelineAt(
   );
 }
 
-function segmentsTo(to: number, archive: RestorableArchive): SegmentInventory {
-  const { histories, inventory, segmentBytes } = archive;
-  const lineage = findTimelineHistory(to, histories);
-  return lineage === null
-    ? []
-    : intersectSegmentInventories(
-        filterSegmentsByTimelineHistory(lineage, segmentBytes),
-        inventory,
-      );
-}
-
 /**
  * Returns false if the backup is known to end after the recovery target. PostgreSQL would fail in
  * that case with "requested recovery stop point is before consistent recovery point".
@@ -228,55 +227,29 @@ function noBackupReason({ target, backup: id }: RestoreRequest, window: Recovery
   return `no backup can be used to recover to timeline ${window.timeline}. The newest backup is unusable because ${because}`;
 }
 
-type Verdict =
-  | { readonly kind: 'reachable'; readonly caveat: string | null }
-  | { readonly kind: 'unreachable'; readonly because: string };
-
-interface ArchiveContext {
-  readonly archive: RestorableArchive;
-  readonly window: RecoveryWindow;
-  readonly lineage: WalSource;
-}
-
-const reachable = (caveat: string | null = null): Verdict => ({ kind: 'reachable', caveat });
-
-/** Determines whether replay reaches the target before a gap or the end of WAL. */
-function checkReachability(
-  reach: UsableBackup,
-  { target }: RestoreRequest,
-  context: ArchiveContext,
-): Verdict {
-  const { untilLsn, missingSegments } = reach;
-  const { point } = target;
-  const targetText = describeRecoveryTarget(target);
-  const end = describeEnd(reach, context.archive);
-  const unreachable = {
-    kind: 'unreachable',
-    because: `the recovery target (${targetText}) is unreachable: ${end}`,
-  } as const;
-  switch (point.kind) {
-    case 'immediate':
-      return reachable();
-    case 'latest':
-      return reachable(missingSegments === null ? null : end);
-    case 'lsn':
-      // A target at or before `untilLsn` is reachable, because the WAL has no gaps up to that
-      // point.
-      return hasReached(
-        positionAt(context.lineage, untilLsn),
-        positionAt(context.lineage, point.lsn),
-        { diverged: false, unknown: false },
-      )
-        ? reachable()
-        : unreachable;
-    case 'time':
-      if (hadPassedLsn(Date.parse(point.time), untilLsn, context)) return unreachable;
-      if (hadNotPassedLsn(Date.parse(point.time), untilLsn, context)) return reachable();
-      return reachable(`the recovery target (${targetText}) may be unreachable: ${end}`);
-    case 'xid':
-    case 'name':
-      return reachable(`the recovery target (${targetText}) may be unreachable: ${end}`);
+/** Whether the target is known to lie after `untilLsn`. Otherwise, the WAL must be searched for it. */
+function isKnownToBeBeyond(
+  { point }: RestoreTarget,
+  untilLsn: Lsn,
+  lineage: TimelineHistory,
+  { backups, milestones }: RestorableArchive,
+): boolean {
+  const end = positionAt(lineage, untilLsn);
+  if (point.kind === 'lsn') {
+    return !hasReached(end, positionAt(lineage, point.lsn), { diverged: false, unknown: false });
   }
+  if (point.kind !== 'time') return false;
+  const stops = backups.map(({ timeline, stopLsn: lsn, stoppedAtMs: atMs }) => ({
+    timeline,
+    lsn,
+    atMs,
+  }));
+  return [...milestones, ...stops].some(
+    (each) =>
+      each.atMs <= Date.parse(point.time) &&
+      isInTimelineHistory(each, lineage) &&
+      !hasReached(end, each, { diverged: true, unknown: true }),
+  );
 }
 
 function describeEnd(
@@ -287,52 +260,8 @@ function describeEnd(
   return `replay ends at ${untilLsn} because the archive is missing ${describeSegmentRange(missingSegments, segmentBytes)}`;
 }
 
-/** Whether the WAL is known to have advanced beyond `lsn` by time `atMs`. */
-const hadPassedLsn = (atMs: number, lsn: Lsn, context: ArchiveContext): boolean =>
-  collectMilestones(context).some(
-    (each) =>
-      each.atMs <= atMs &&
-      !hasReached(positionAt(context.lineage, lsn), each, { diverged: true, unknown: true }),
-  );
-
-/**
- * Estimates whether the end of WAL was still at or before `lsn` at time `atMs`. The result can be
- * wrong, because an LSN recorded late or on a lagging standby understates how far the WAL had
- * advanced.
- */
-const hadNotPassedLsn = (atMs: number, lsn: Lsn, context: ArchiveContext): boolean =>
-  collectMilestones(context).some(
-    (each) =>
-      each.atMs >= atMs &&
-      hasReached(positionAt(context.lineage, lsn), each, { diverged: false, unknown: false }),
-  );
-
-/**
- * Collects the timestamped WAL positions in the target timeline's history, including the backups'
- * stop positions.
- */
-function collectMilestones({ archive, window }: ArchiveContext): readonly TimestampedWalPosition[] {
-  const lineage = findTimelineHistory(window.timeline, archive.histories);
-  const ends = window.backups.map(({ backup: { timeline, stopLsn: lsn, stoppedAtMs: atMs } }) => ({
-    timeline,
-    lsn,
-    atMs,
-  }));
-  return [...archive.milestones, ...ends].filter(
-    (each) => lineage !== null && isInTimelineHistory(each, lineage),
-  );
-}
-
-function rejectTarget(
-  because: string,
-  window: RecoveryWindow,
-  archive: RestorableArchive,
-): BackupSelection {
-  return { kind: 'refused', because: `${because}. ${describeRecoveryWindow(window, archive)}` };
-}
-
 /** Describes the start, end and gaps of a recovery window. */
-export function describeRecoveryWindow(
+function describeRecoveryWindow(
   { timeline, earliest, latestLsn, gaps }: RecoveryWindow,
   { segmentBytes }: ArchiveContents,
 ): string {

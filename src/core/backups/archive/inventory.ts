@@ -65,16 +65,6 @@ export const filterSegmentsFrom = (inventory: SegmentInventory, lowest: number):
     .filter(({ to }) => to >= lowest)
     .map((range) => (range.from >= lowest ? range : { ...range, from: lowest }));
 
-/**
- * Returns the segments that the peer has and this server lacks. Segments numbered below `lowest`
- * are excluded because they are no longer needed.
- */
-export const findMissingSegments = (
-  own: SegmentInventory,
-  peer: SegmentInventory,
-  lowest: number,
-): SegmentInventory => subtractSegmentInventory(filterSegmentsFrom(peer, lowest), own);
-
 export const containsSegment = (inventory: SegmentInventory, segment: WalSegment): boolean =>
   searchSegment(inventory, segment).isFound;
 

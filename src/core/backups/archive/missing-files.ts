@@ -6,7 +6,6 @@ import { type ArchivedWalInventory } from '../../model/protocol';
 import { newestTimelineHistory, type TimelineHistoryFiles } from '../../postgres/timelines';
 import {
   intersectSegmentInventories,
-  findMissingSegments,
   iterateSegments,
   mergeSegmentInventories,
   subtractSegmentInventory,
@@ -58,7 +57,7 @@ export function findMissingWalFiles(archive: MissingWalCheckInput): MissingWal {
   // on this order to detect progress.
   const ranges = mergeSegmentInventories(...peers.map((each) => each.ranges));
   const segments = subtractSegmentInventory(
-    intersectSegmentInventories(findMissingSegments(own, ranges, 0), lineageSegments),
+    intersectSegmentInventories(subtractSegmentInventory(ranges, own), lineageSegments),
     unwanted,
   );
   return { timelines: [...timelines], segments };

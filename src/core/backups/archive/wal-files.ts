@@ -157,8 +157,4 @@ export function segmentFileEndLsn(name: string, segmentBytes: number): Lsn | nul
 /** The highest segment number that a 64-bit LSN allows. */
 export const maxSegmentNumber = (segmentBytes: number): number => 2 ** 64 / segmentBytes - 1;
 
-/** Whether PostgreSQL supports this segment size. */
-export const isValidWalSegmentSize = (bytes: number): boolean =>
-  bytes >= 1024 ** 2 && bytes <= 1024 ** 3 && Number.isInteger(Math.log2(bytes));
-
 const digits = (value: number): string => value.toString(16).toUpperCase().padStart(8, '0');

@@ -19,7 +19,7 @@ import {
   type UsableBackup,
 } from './backups';
 import { filterSegmentsFrom } from './inventory';
-import { type SegmentInventory, type SegmentRange } from '../../model/types/archive';
+import { type SegmentRange } from '../../model/types/archive';
 import { segmentNumberAtLsn, segmentNumberBeforeLsn } from './wal-files';
 import { filterSegmentsByTimelineHistory } from './lineage-segments';
 
@@ -58,7 +58,11 @@ export function computeRecoveryWindow(
   timeline: number,
 ): RecoveryWindow {
   const lineage = findTimelineHistory(timeline, histories);
-  const backups = replayRangesForTimeline(contents, lineage, timeline);
+  const because = `the history of timeline ${timeline} is unknown: ${timelineHistoryFileName(timeline)} is missing from the archive`;
+  const backups: readonly BackupReplayRange[] =
+    lineage === null
+      ? contents.backups.map((backup) => ({ kind: 'unusable', backup, because }))
+      : computeReplayRanges(contents, lineage);
   const usable = backups.filter(isUsableBackup);
   const last = findFurthestBackup(usable, timeline);
   const oldest = usable[0]?.backup;
@@ -70,20 +74,6 @@ export function computeRecoveryWindow(
     missingSegments: last?.missingSegments ?? null,
     backups,
   };
-}
-
-/**
- * Computes each backup's replay range. If the target timeline's history is missing, all backups are
- * unusable.
- */
-function replayRangesForTimeline(
-  contents: ArchiveContents,
-  lineage: TimelineHistory | null,
-  timeline: number,
-): readonly BackupReplayRange[] {
-  if (lineage !== null) return computeReplayRanges(contents, lineage);
-  const because = `the history of timeline ${timeline} is unknown: ${timelineHistoryFileName(timeline)} is missing from the archive`;
-  return contents.backups.map((backup) => ({ kind: 'unusable', backup, because }));
 }
 
 /**
@@ -107,24 +97,15 @@ function findGaps(
     if (hasReached(positionAt(lineage, fromLsn), stop, { diverged: false, unknown: false })) {
       return [];
     }
-    const between = {
-      from: segmentNumberAtLsn(fromLsn, segmentBytes),
-      to: segmentNumberBeforeLsn(toLsn, segmentBytes),
-    };
-    const missingSegments = before.missingSegments ?? firstTimelineRange(lineageSegments, between);
-    return missingSegments === null
+    // The segments in between, up to the first timeline switch.
+    const [next] = filterSegmentsFrom(lineageSegments, segmentNumberAtLsn(fromLsn, segmentBytes));
+    const last = segmentNumberBeforeLsn(toLsn, segmentBytes);
+    const missingSegments =
+      before.missingSegments ?? (next && { ...next, to: Math.min(next.to, last) });
+    return missingSegments === undefined
       ? []
       : [{ fromLsn, toLsn, toMs, missingSegments, isAtEnd: before.missingSegments === null }];
   });
-}
-
-/** Truncates an inclusive range of segment numbers at the first timeline switch within it. */
-function firstTimelineRange(
-  lineageSegments: SegmentInventory,
-  { from, to }: Pick<SegmentRange, 'from' | 'to'>,
-): SegmentRange | null {
-  const [first] = filterSegmentsFrom(lineageSegments, from);
-  return first === undefined ? null : { ...first, to: Math.min(first.to, to) };
 }
 
 const findFurthestBackup = (

@@ -89,7 +89,7 @@ export function checkBootstrapSpec(
       : [archiveVolumeName(cluster, server.name)],
   );
   const names = source.remote === true ? checkRemoteSource(source, archive) : checkNames(source);
-  return [...names, ...checkSelfReference(source, { cluster, own }), ...checkTarget(source)];
+  return [...names, ...checkSelfReference(source, cluster, own), ...checkTarget(source)];
 }
 
 /**
@@ -135,15 +135,11 @@ function checkRemoteSource(
   ];
 }
 
-interface NewCluster {
-  readonly cluster: string | undefined;
-  /** The new cluster's archive volumes. */
-  readonly own: readonly string[];
-}
-
+/** `own` lists the new cluster's archive volumes. */
 function checkSelfReference(
   { from, volume, remote }: SourceDraft,
-  { cluster, own }: NewCluster,
+  cluster: string | undefined,
+  own: readonly string[],
 ): ValidationFinding[] {
   const isOwnName = remote !== true && from !== undefined && from === cluster;
   const isOwnVolume = volume !== undefined && own.includes(volume);

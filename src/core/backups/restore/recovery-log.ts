@@ -8,7 +8,6 @@ import { type Lsn } from '../../postgres/lsn';
 
 export interface RecoveryLog {
   readonly redoFromLsn: Lsn | null;
-  readonly consistentAtLsn: Lsn | null;
   /** The LSN in the latest progress message. */
   readonly progressLsn: Lsn | null;
   /** The start of the last replayed record. */
@@ -49,7 +48,6 @@ export interface RecoveryLogEntry {
 
 export const EMPTY_RECOVERY_LOG: RecoveryLog = {
   redoFromLsn: null,
-  consistentAtLsn: null,
   progressLsn: null,
   redoDoneLsn: null,
   lastTransactionAt: null,
@@ -80,10 +78,6 @@ const DAMAGE =
 
 const LOG_MATCHERS: readonly LogMatcher[] = [
   { pattern: /^redo starts at (\S+)/, read: (redoFromLsn) => ({ redoFromLsn, damage: null }) },
-  {
-    pattern: /^consistent recovery state reached at (\S+)/,
-    read: (consistentAtLsn) => ({ consistentAtLsn }),
-  },
   { pattern: /current LSN: (\S+)$/, read: (progressLsn) => ({ progressLsn }) },
   { pattern: /^redo done at (\S+)/, read: (redoDoneLsn) => ({ redoDoneLsn }) },
   {

@@ -60,6 +60,11 @@ export interface RecoveryObservation {
   readonly damaged?: SegmentInventory;
 }
 
+/** An observation, and the furthest position that it shows. */
+interface Recovery extends RecoveryObservation {
+  readonly restoredTo: RecoveredPosition;
+}
+
 /**
  * Gives the verdict on every kind of restore. The position decides, because PostgreSQL treats the first
  * unreadable record as the end of the WAL and reports success. The log only explains a failure.
@@ -76,7 +81,7 @@ export function evaluateRecovery(observation: RecoveryObservation): RecoveryResu
     timeline: replayed.timeline,
   };
   const end = endOf(observation);
-  const problem = problemOf(observation, restoredTo);
+  const problem = problemOf({ ...observation, restoredTo });
   const done = `restored to ${describeRecoveryTarget(target)}${describePosition(restoredTo)}`;
   return { end, restoredTo, message: problem?.message ?? done, problem };
 }
@@ -103,28 +108,22 @@ function endOf({ end, log }: RecoveryObservation): RecoveryEndState {
   return log.isShutDownAtTarget ? 'shut down' : 'failed';
 }
 
-function problemOf(
-  observation: RecoveryObservation,
-  restoredTo: RecoveredPosition,
-): RecoveryProblem | null {
-  const { end, log, target } = observation;
-  if (end === 'exited') return log.isShutDownAtTarget ? null : failureOf(observation, restoredTo);
+function problemOf(recovery: Recovery): RecoveryProblem | null {
+  const { end, log, target } = recovery;
+  if (end === 'exited') return log.isShutDownAtTarget ? null : failureOf(recovery);
   // PostgreSQL also pauses recovery if a parameter such as `max_connections` is too low for hot
   // standby.
   if (end === 'paused' && log.stop === null) return tooLow(log);
   // PostgreSQL itself compares the position with these targets.
   if (target.point.kind === 'lsn' || target.point.kind === 'immediate') return null;
-  return detectPrematureEnd(observation, restoredTo) ?? detectOvershoot(observation, restoredTo);
+  return detectPrematureEnd(recovery) ?? detectOvershoot(recovery);
 }
 
 // ── failures ─────────────────────────────────────────────────────────────────────────────────
 
 interface KnownFailure {
   readonly pattern: RegExp;
-  readonly problem: (
-    observation: RecoveryObservation,
-    restoredTo: RecoveredPosition,
-  ) => RecoveryProblem;
+  readonly problem: (recovery: Recovery) => RecoveryProblem;
 }
 
 export const TARGET_NOT_REACHED = /recovery ended before configured recovery target was reached/;
@@ -132,8 +131,7 @@ export const TARGET_NOT_REACHED = /recovery ended before configured recovery tar
 const FAILURES: readonly KnownFailure[] = [
   {
     pattern: TARGET_NOT_REACHED,
-    problem: (observation, restoredTo) =>
-      detectPrematureEnd(observation, restoredTo) ?? notReached(observation, restoredTo),
+    problem: (recovery) => detectPrematureEnd(recovery) ?? notReached(recovery),
   },
   {
     pattern: /requested recovery stop point is before consistent recovery point/,
@@ -141,20 +139,14 @@ const FAILURES: readonly KnownFailure[] = [
   },
   {
     pattern: /WAL ends before (end of online backup|consistent recovery point)/,
-    problem: (observation, restoredTo) => {
-      const what = 'WAL written during the backup';
-      return (
-        damagedWalProblem(observation, restoredTo) ??
-        missingWalProblem(observation, restoredTo, what)
-      );
-    },
+    problem: (recovery) =>
+      damagedWalProblem(recovery) ?? missingWalProblem(recovery, 'WAL written during the backup'),
   },
   {
     pattern:
       /could not locate (a valid|required|the) ?checkpoint record|could not find redo location/,
-    problem: (observation, restoredTo) =>
-      damagedWalProblem(observation, restoredTo) ??
-      missingWalProblem(observation, restoredTo, 'WAL at the start of the backup'),
+    problem: (recovery) =>
+      damagedWalProblem(recovery) ?? missingWalProblem(recovery, 'WAL at the start of the backup'),
   },
   {
     pattern: /could not restore file "([^"]+)" from archive/,
@@ -167,8 +159,7 @@ const FAILURES: readonly KnownFailure[] = [
   },
   {
     pattern: /archive file "[^"]*" has wrong size/,
-    problem: (observation, restoredTo) =>
-      damagedWalProblem(observation, restoredTo) ?? genericFailure(observation),
+    problem: (recovery) => damagedWalProblem(recovery) ?? genericFailure(recovery),
   },
   {
     pattern:
@@ -183,13 +174,10 @@ const FAILURES: readonly KnownFailure[] = [
   { pattern: /insufficient parameter settings/, problem: ({ log }) => tooLow(log) },
 ];
 
-function failureOf(
-  observation: RecoveryObservation,
-  restoredTo: RecoveredPosition,
-): RecoveryProblem {
-  const failureText = observation.log.failure ?? '';
+function failureOf(recovery: Recovery): RecoveryProblem {
+  const failureText = recovery.log.failure ?? '';
   const known = FAILURES.find(({ pattern }) => pattern.test(failureText));
-  return known?.problem(observation, restoredTo) ?? genericFailure(observation);
+  return known?.problem(recovery) ?? genericFailure(recovery);
 }
 
 const genericFailure = ({ log }: RecoveryObservation): RecoveryProblem => ({
@@ -203,23 +191,20 @@ const bytesBeyond = (expected: Position, lsn: Lsn | null): number =>
     unknown: -Infinity,
   });
 
-function detectPrematureEnd(
-  observation: RecoveryObservation,
-  restoredTo: RecoveredPosition,
-): RecoveryProblem | null {
-  const { log, target, expected, segmentBytes, end } = observation;
-  const { lsn } = restoredTo;
+function detectPrematureEnd(recovery: Recovery): RecoveryProblem | null {
+  const { log, target, expected, segmentBytes, end } = recovery;
+  const { lsn } = recovery.restoredTo;
   if (bytesBeyond(expected, lsn) >= 0) return null;
   const lacksSegment =
     lsn !== null &&
     segmentNumberBeforeLsn(lsn, segmentBytes) < segmentNumberBeforeLsn(expected.lsn, segmentBytes);
   const problem =
-    damagedWalProblem(observation, restoredTo) ??
+    damagedWalProblem(recovery) ??
     (lacksSegment && log.stop === null && log.lastRestored !== null
-      ? missingWalProblem(observation, restoredTo)
+      ? missingWalProblem(recovery)
       : null) ??
     // A server that has exited reports only the start of its last record.
-    (end === 'exited' && !lacksSegment ? null : endedEarly(observation, restoredTo));
+    (end === 'exited' && !lacksSegment ? null : endedEarly(recovery));
   if (problem === null || lsn === null) return problem;
   const hint = formatAcceptDataLossHint(
     { lsn: log.redoDoneLsn ?? lsn, timeline: target.timeline },
@@ -228,10 +213,9 @@ function detectPrematureEnd(
   return { ...problem, message: `${problem.message}. ${hint}` };
 }
 
-function endedEarly(
-  { expected, damaged = [], segmentBytes }: RecoveryObservation,
-  { lsn }: RecoveredPosition,
-): RecoveryProblem {
+function endedEarly(recovery: Recovery): RecoveryProblem {
+  const { expected, damaged = [], segmentBytes } = recovery;
+  const { lsn } = recovery.restoredTo;
   const later = filterSegmentsFrom(
     damaged,
     segmentNumberBeforeLsn(lsn ?? expected.lsn, segmentBytes),
@@ -242,19 +226,13 @@ function endedEarly(
   };
 }
 
-function detectOvershoot(
-  { expected }: RecoveryObservation,
-  { lsn }: RecoveredPosition,
-): RecoveryProblem | null {
+function detectOvershoot({ expected, restoredTo: { lsn } }: Recovery): RecoveryProblem | null {
   if (!expected.isExact || lsn === null || bytesBeyond(expected, lsn) === 0) return null;
   const message = `replay continued to ${lsn}, but should have ended at ${expected.lsn}. Specify that LSN as an exclusive recovery target`;
   return { reason: 'TargetNotReached', message };
 }
 
-function damagedWalProblem(
-  { log }: RecoveryObservation,
-  restoredTo: RecoveredPosition,
-): RecoveryProblem | null {
+function damagedWalProblem({ log, restoredTo }: Recovery): RecoveryProblem | null {
   if (log.damage === null) return null;
   const file = log.lastRestored === null ? '' : ` in ${log.lastRestored}`;
   return {
@@ -269,11 +247,9 @@ function damagedWalProblem(
  * Returns the next segment that recovery needed. It may be on a later timeline than the last
  * segment read.
  */
-function nextNeeded(
-  observation: RecoveryObservation,
-  { lsn }: RecoveredPosition,
-): WalSegment | null {
-  const { log, target, segmentBytes, histories = {} } = observation;
+function nextNeeded(recovery: Recovery): WalSegment | null {
+  const { log, target, segmentBytes, histories = {} } = recovery;
+  const { lsn } = recovery.restoredTo;
   const last = parseWalSegmentName(log.lastRestored ?? '', segmentBytes);
   const lineage =
     typeof target.timeline === 'number' ? findTimelineHistory(target.timeline, histories) : null;
@@ -292,14 +268,11 @@ function firstFrom(lineageSegments: SegmentInventory, number: number): WalSegmen
   return range === undefined ? null : { timeline: range.timeline, number: range.from };
 }
 
-function missingWalProblem(
-  observation: RecoveryObservation,
-  restoredTo: RecoveredPosition,
-  what = 'WAL before the target',
-): RecoveryProblem {
-  const next = nextNeeded(observation, restoredTo);
-  const name = next === null ? '' : formatSegmentName(next, observation.segmentBytes);
-  if (next !== null && containsSegment(observation.damaged ?? [], next)) {
+function missingWalProblem(recovery: Recovery, what = 'WAL before the target'): RecoveryProblem {
+  const { segmentBytes, damaged = [], restoredTo } = recovery;
+  const next = nextNeeded(recovery);
+  const name = next === null ? '' : formatSegmentName(next, segmentBytes);
+  if (next !== null && containsSegment(damaged, next)) {
     return {
       reason: 'WalDamaged',
       message:
@@ -316,10 +289,7 @@ function missingWalProblem(
   };
 }
 
-function notReached(
-  { target }: RecoveryObservation,
-  restoredTo: RecoveredPosition,
-): RecoveryProblem {
+function notReached({ target, restoredTo }: Recovery): RecoveryProblem {
   return {
     reason: 'TargetNotReached',
     message:

@@ -73,13 +73,12 @@ describe('choosing a backup for a restore', () => {
       refused: `the recovery target (${hour(1.25)}) is before the end of the oldest usable backup. ${RANGE}`,
     },
     {
-      name: 'warns about a time after all known positions',
+      name: 'accepts a time after all known positions',
       draft: { time: hour(15) },
       chosen: ['c'],
-      caveat: `the recovery target (${hour(15)}) may be unreachable: the archived WAL ends at 0/15000000`,
     },
     {
-      name: 'does not warn if later WAL is archived',
+      name: 'accepts a time if later WAL is archived',
       draft: { time: hour(15) },
       world: {
         ...WORLD,
@@ -154,13 +153,10 @@ describe('choosing a backup for a restore', () => {
       chosen: ['c'],
     },
     {
-      name: 'warns about a time that may be in a gap',
+      name: 'accepts a time that may be in a gap',
       draft: { time: hour(9) },
       world: HOLE,
       chosen: ['b'],
-      caveat:
-        `the recovery target (${hour(9)}) may be unreachable: replay ends at 0/7000000 because the ` +
-        'archive is missing 2 segments from 000000010000000000000007 to 000000010000000000000008',
     },
     {
       name: 'warns about a gap when restoring to latest',
@@ -174,15 +170,11 @@ describe('choosing a backup for a restore', () => {
       name: 'tries backups newest first for a transaction ID',
       draft: { xid: 745 },
       chosen: ['c', 'b', 'a'],
-      caveat:
-        'the recovery target (transaction 745) may be unreachable: the archived WAL ends at 0/15000000',
     },
     {
       name: 'uses a named backup for a restore point',
       draft: { name: 'before-migration', backup: 'b' },
       chosen: ['b'],
-      caveat:
-        'the recovery target (restore point "before-migration") may be unreachable: the archived WAL ends at 0/15000000',
     },
     {
       name: 'rejects an unknown backup',

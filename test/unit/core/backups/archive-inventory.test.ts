@@ -6,7 +6,6 @@ import {
   filterSegmentsFrom,
   intersectSegmentInventories,
   createSegmentInventory,
-  findMissingSegments,
   mergeSegmentInventories,
   subtractSegmentInventory,
 } from '../../../../src/core/backups/archive/inventory';
@@ -43,18 +42,6 @@ describe('an inventory', () => {
     expect(inventory).to.have.length(2);
     expect(containsSegment(inventory, { timeline: 1, number: 5 })).to.equal(false);
     expect(containsSegment(inventory, { timeline: 2, number: 5 })).to.equal(true);
-  });
-
-  it('lists the segments above a cutoff that only a peer has', () => {
-    const own = [range(1, 10, 20), range(2, 22, 25)];
-    const peer = [range(1, 1, 22), range(2, 20, 30), range(3, 3, 40)];
-    expect(findMissingSegments(own, peer, 8)).to.deep.equal([
-      range(1, 8, 9),
-      range(1, 21, 22),
-      range(2, 20, 21),
-      range(2, 26, 30),
-      range(3, 8, 40),
-    ]);
   });
 
   it('describes ranges by segment name', () => {
@@ -105,11 +92,6 @@ describe('inventory operations compared with set operations', () => {
     { name: 'merge', clever: mergeSegmentInventories, dumb: (inA, inB) => inA || inB },
     { name: 'subtract', clever: subtractSegmentInventory, dumb: (inA, inB) => inA && !inB },
     { name: 'intersect', clever: intersectSegmentInventories, dumb: (inA, inB) => inA && inB },
-    {
-      name: 'lacking',
-      clever: (own, peer) => findMissingSegments(own, peer, 5),
-      dumb: (inOwn, inPeer, number) => inPeer && !inOwn && number >= 5,
-    },
     {
       name: 'fromNumber',
       clever: (a) => filterSegmentsFrom(a, 6),

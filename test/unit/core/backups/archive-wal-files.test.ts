@@ -1,6 +1,5 @@
 import { expect } from 'chai';
 import {
-  isValidWalSegmentSize,
   maxSegmentNumber,
   formatSegmentName,
   nextSegment,
@@ -119,13 +118,6 @@ describe('segments', () => {
     expect(segmentNumberBeforeLsn('1/0', 16 * MB)).to.equal(255);
     expect(segmentNumberBeforeLsn('1/1', 16 * MB)).to.equal(256);
     expect(segmentNumberBeforeLsn('0/0', 16 * MB)).to.equal(0);
-  });
-
-  it('have a size that is a power of two from 1 MB to 1 GB', () => {
-    const sizes = [0, MB / 2, MB, 3 * MB, 16 * MB, 1024 * MB, 2048 * MB, NaN];
-    expect(sizes.map(isValidWalSegmentSize)).to.deep.equal([
-      ...[false, false, true, false, true, true, false, false],
-    ]);
   });
 
   it('can be located by LSN for every segment size', () => {
