@@ -2,6 +2,7 @@
 import { buildSessionOptions } from '../../core/postgres/session';
 import { detectPostgresMajorVersion } from './new-data-directory';
 import { runProgram, type ProgramOptions } from './programs';
+import { type LocalPostgresAddress } from './local-connection';
 
 export interface ClientProgramOptions extends ProgramOptions {
   /** Session parameters, by name. */
@@ -10,6 +11,17 @@ export interface ClientProgramOptions extends ProgramOptions {
   readonly kind?: 'program' | 'user';
   readonly password?: string;
 }
+
+/** Arguments for connecting over the Unix socket, by default as the superuser. */
+export const localConnectionArguments = (
+  { socketDirectory, port }: LocalPostgresAddress,
+  user = 'postgres',
+): readonly string[] => [
+  `--host=${socketDirectory}`,
+  `--port=${port}`,
+  `--username=${user}`,
+  '--no-password',
+];
 
 export async function runPostgresClient(
   name: string,

@@ -38,7 +38,7 @@ const SESSION = [
  * characters in the database name are treated literally.
  */
 const connectionArgument = (database: string): string =>
-  `--dbname=dbname=${quote(database)} options=${quote(SESSION.map((each) => `-c ${each}`).join(' '))}`;
+  `--dbname=dbname=${quoteConninfoValue(database)} options=${quoteConninfoValue(SESSION.map((each) => `-c ${each}`).join(' '))}`;
 
 /** Returns the requested compression method, or gzip if pg_dump is too old to support it. */
 export const chooseDumpCompression = (wanted: Compression, majorVersion: number): Compression =>
@@ -57,7 +57,7 @@ export const buildPgDumpArguments = (plan: DumpPlan): readonly string[] => [
   `--lock-wait-timeout=${LOCK_WAIT_TIMEOUT_MS}`,
   `--compress=${compressionOf(plan)}`,
   // Options in this string would replace those in PGOPTIONS.
-  `--dbname=dbname=${quote(plan.database)}`,
+  `--dbname=dbname=${quoteConninfoValue(plan.database)}`,
 ];
 
 /**
@@ -125,28 +125,9 @@ export const isDatabaseTocEntry = (line: string): boolean =>
 export const isEventTriggerTocEntry = (line: string): boolean =>
   /^((COMMENT|SECURITY LABEL) - )?EVENT TRIGGER /.test(parseTocEntry(line) ?? '');
 
-const LARGE_OBJECT_ENTRY = /^(BLOB|(ACL|COMMENT|SECURITY LABEL) - LARGE OBJECT)/;
-
-/**
- * Splits `pg_restore --list` output into the entries that must be restored as a superuser and all
- * others. A superuser is required for large objects and for the tables and sequences listed in
- * `superusers`.
- */
-export function partitionSuperuserTocEntries(
-  list: string,
-  superusers: readonly string[],
-): { readonly superusers: readonly string[]; readonly others: readonly string[] } {
-  const superuserEntries = new Set(superusers);
-  const entries = list.split('\n').flatMap((line) => {
-    const entry = parseTocEntry(line);
-    return entry === undefined
-      ? []
-      : [{ line, isTheirs: superuserEntries.has(entry) || LARGE_OBJECT_ENTRY.test(entry) }];
-  });
-  const linesOf = (isWanted: boolean): readonly string[] =>
-    entries.flatMap(({ line, isTheirs }) => (isTheirs === isWanted ? [line] : []));
-  return { superusers: linesOf(true), others: linesOf(false) };
-}
+/** Only a superuser can restore large objects. */
+export const isLargeObjectTocEntry = (line: string): boolean =>
+  /^(BLOB|(ACL|COMMENT|SECURITY LABEL) - LARGE OBJECT)/.test(parseTocEntry(line) ?? '');
 
 /**
  * Rewrites `globals.sql` for the temporary server that verifies a dump. That server shares a
@@ -188,4 +169,5 @@ function compressionOf({ compression, majorVersion }: DumpPlan): string {
 }
 
 /** Quotes a value for libpq (manual: "Keyword/Value Connection Strings"). */
-const quote = (name: string): string => `'${name.replaceAll('\\', '\\\\').replaceAll("'", "\\'")}'`;
+export const quoteConninfoValue = (name: string): string =>
+  `'${name.replaceAll('\\', '\\\\').replaceAll("'", "\\'")}'`;

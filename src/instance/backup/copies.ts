@@ -34,6 +34,13 @@ export interface BackupPullOptions {
   readonly onProgress?: () => void;
 }
 
+interface Transfer extends BackupPullOptions {
+  /** Receives the files. */
+  readonly directory: string;
+  /** The checksums of the two metadata files. */
+  readonly signed: BackupFileList;
+}
+
 export class BackupCopier {
   readonly #catalogue: BackupCatalogue;
   readonly #peers: BackupPeers;
@@ -60,7 +67,8 @@ export class BackupCopier {
       }
       const signed = await this.#signedList(options);
       await this.#catalogue.withWorkDirectory('copy', id, async (staging) => {
-        const list = await this.#downloadList(staging, signed, options);
+        const transfer = { ...options, directory: staging, signed };
+        const list = await this.#downloadList(transfer);
         for (const path of list.directories) {
           const created = await mkdir(join(folder, path), { recursive: true, mode: 0o700 });
           if (created !== undefined) await syncDirectory(dirname(created));
@@ -73,7 +81,7 @@ export class BackupCopier {
           if ((await verifyFileChecksum(folder, file, { signal, progress })) === null) continue;
           const single = { directories: [], files: [file] };
           await this.#requireSpace(single);
-          await this.#copyAll(staging, single, options);
+          await this.#copyAll(single, transfer);
           await install(file.path);
         }
         await install(BACKUP_FILE_LIST_FILENAME);
@@ -108,9 +116,9 @@ export class BackupCopier {
     if (existing !== null) return existing;
     try {
       signal.throwIfAborted();
-      const list = await this.#signedList(options);
+      const signed = await this.#signedList(options);
       return await this.#catalogue.withWorkDirectory('copy', id, (directory) =>
-        this.#downloadBackup(directory, list, options),
+        this.#downloadBackup({ ...options, directory, signed }),
       );
     } catch (error) {
       signal.throwIfAborted();
@@ -123,21 +131,15 @@ export class BackupCopier {
    * Downloads a backup into `directory` and commits it. The full file list is downloaded as a file,
    * so that it is not subject to the response size limit.
    */
-  async #downloadBackup(
-    directory: string,
-    signed: BackupFileList,
-    options: BackupPullOptions,
-  ): Promise<CataloguedBackup> {
+  async #downloadBackup(transfer: Transfer): Promise<CataloguedBackup> {
+    const { id, directory, signed } = transfer;
     await this.#requireSpace(signed);
-    const backup = this.#parseMetadata(
-      options.id,
-      await this.#download(BACKUP_METADATA_FILE, directory, signed, options),
-    );
+    const backup = this.#parseMetadata(id, await this.#download(BACKUP_METADATA_FILE, transfer));
     const parent = await this.#leaseParent(backup);
     try {
-      const list = await this.#downloadList(directory, signed, options);
+      const list = await this.#downloadList(transfer);
       await this.#requireSpace(list);
-      await this.#copyAll(directory, list, options);
+      await this.#copyAll(list, transfer);
       return await this.#catalogue.commit(directory, backup, null);
     } finally {
       parent?.release();
@@ -152,28 +154,17 @@ export class BackupCopier {
     return list;
   }
 
-  async #download(
-    name: string,
-    directory: string,
-    signed: BackupFileList,
-    options: BackupPullOptions,
-  ): Promise<string> {
-    const file = signed.files.find(({ path }) => path === name);
+  async #download(name: string, transfer: Transfer): Promise<string> {
+    const file = transfer.signed.files.find(({ path }) => path === name);
     if (file === undefined) {
       throw damagedCopyError(`${name} is missing from the backup's file list`);
     }
-    await this.#copyFile(directory, file, options);
-    return await readFile(join(directory, name), 'utf8');
+    await this.#copyFile(file, transfer);
+    return await readFile(join(transfer.directory, name), 'utf8');
   }
 
-  async #downloadList(
-    directory: string,
-    signed: BackupFileList,
-    options: BackupPullOptions,
-  ): Promise<BackupFileList> {
-    const list = await parseFileList(
-      await this.#download(BACKUP_FILE_LIST_FILENAME, directory, signed, options),
-    );
+  async #downloadList(transfer: Transfer): Promise<BackupFileList> {
+    const list = await parseFileList(await this.#download(BACKUP_FILE_LIST_FILENAME, transfer));
     if (typeof list === 'string') {
       throw damagedCopyError(`${BACKUP_FILE_LIST_FILENAME} is invalid: ${list}`);
     }
@@ -189,11 +180,8 @@ export class BackupCopier {
     });
   }
 
-  async #copyAll(
-    directory: string,
-    { directories, files }: BackupFileList,
-    options: BackupPullOptions,
-  ): Promise<void> {
+  async #copyAll({ directories, files }: BackupFileList, transfer: Transfer): Promise<void> {
+    const { directory } = transfer;
     const folders = new Map<string, Promise<unknown>>();
     const create = async (folder: string): Promise<void> => {
       const created =
@@ -205,16 +193,15 @@ export class BackupCopier {
     const retries = new RetryWindow();
     await forEachConcurrently(files, async (file) => {
       await create(dirname(file.path));
-      await this.#copyFile(directory, file, options, retries);
-      options.onProgress?.();
+      await this.#copyFile(file, transfer, retries);
+      transfer.onProgress?.();
     });
     for (const folder of [...folders.keys(), '.']) await syncDirectory(join(directory, folder));
   }
 
   async #copyFile(
-    directory: string,
     file: BackupFileEntry,
-    { peer, id, signal, onProgress = () => undefined }: BackupPullOptions,
+    { peer, id, directory, signal, onProgress = () => undefined }: Transfer,
     retries = new RetryWindow(),
   ): Promise<void> {
     await downloadFile(join(directory, file.path), file, {

@@ -68,7 +68,9 @@ export interface CopyDataDirectoryOptions extends FileCopierOptions {
  */
 export async function copyDataDirectory(options: CopyDataDirectoryOptions): Promise<void> {
   const { from, to, isControlFileIntact } = options;
-  const { directories, files } = await scanTree(from, '');
+  const tree: DirectoryTree = { directories: [], files: [] };
+  await scanTree(from, '', tree);
+  const { directories, files } = tree;
   for (const path of directories) await mkdir(join(to, path), { mode: 0o700 });
   const copier = new FileCopier(
     options,
@@ -116,8 +118,12 @@ export class FileCopier {
     } catch (error) {
       // Confirm that the source is missing, because ENOENT could also refer to the destination
       // directory.
-      if (isMissingFileError(error) && (await stat(from).catch(fallbackIfNotFound(null))) === null)
-        {return false;}
+      if (
+        isMissingFileError(error) &&
+        (await stat(from).catch(fallbackIfNotFound(null))) === null
+      ) {
+        return false;
+      }
       throw error;
     }
   }
@@ -179,17 +185,15 @@ export class FileCopier {
 }
 
 interface DirectoryTree {
-  readonly directories: readonly string[];
-  readonly files: readonly { readonly path: string; readonly bytes: number }[];
+  readonly directories: string[];
+  readonly files: { readonly path: string; readonly bytes: number }[];
 }
 
 /**
  * Recursively lists directories and files, with each directory before its subdirectories. Skips
  * sockets.
  */
-async function scanTree(root: string, subdirectory: string): Promise<DirectoryTree> {
-  const directories: string[] = [];
-  const files: DirectoryTree['files'][number][] = [];
+async function scanTree(root: string, subdirectory: string, tree: DirectoryTree): Promise<void> {
   const entries = await readdir(join(root, subdirectory), { withFileTypes: true }).catch(
     fallbackIfNotFound(null),
   );
@@ -200,18 +204,15 @@ async function scanTree(root: string, subdirectory: string): Promise<DirectoryTr
       continue;
     }
     if (entry.isDirectory() || (entry.isSymbolicLink() && subdirectory === TABLESPACES)) {
-      const inner = await scanTree(root, path);
-      directories.push(path, ...inner.directories);
-      // Avoid `push(...inner.files)`, which would overflow the stack for a large directory.
-      for (const file of inner.files) files.push(file);
+      tree.directories.push(path);
+      await scanTree(root, path, tree);
     } else if (entry.isFile()) {
       const found = await stat(join(root, path)).catch(fallbackIfNotFound(null));
-      if (found !== null) files.push({ path, bytes: found.size });
+      if (found !== null) tree.files.push({ path, bytes: found.size });
     } else if (entry.isSymbolicLink()) {
       await assertNotDirectoryLink(root, path);
     }
   }
-  return { directories, files };
 }
 
 /**

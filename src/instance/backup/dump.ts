@@ -10,7 +10,7 @@ import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
-import { runPostgresClient } from '../../adapters/postgres/clients';
+import { runPostgresClient, localConnectionArguments } from '../../adapters/postgres/clients';
 import { dumpLocalDatabase, watchVerboseDump } from '../../adapters/postgres/dump-guard';
 import { CLOSED_DATABASE, DATABASES_TO_DUMP_SQL } from '../../adapters/postgres/sql';
 import {
@@ -21,7 +21,6 @@ import {
   type DumpPlan,
 } from '../../core/backups/dump';
 import { errorMessage, OperatingError } from '../../core/base/errors';
-import { type ServerEnvironment } from '../../core/databases/settings';
 import { BACKUP_DATA_DIRECTORY } from './catalogue';
 import { type BackupOutput, type BackupContext } from './backup-context';
 import { assertNoUnloggedRelations, describeStandbyPosition } from './standby-dump';
@@ -43,7 +42,7 @@ export async function writeDump(directory: string, context: BackupContext): Prom
   const globals = [
     '--globals-only',
     `--file=${join(data, DUMP_GLOBALS_FILE)}`,
-    ...superuserConnectionArguments(machine),
+    ...localConnectionArguments(machine),
   ];
   await runPostgresClient('pg_dumpall', globals, { binDirectory, signal });
   const { majorVersion } = machine;
@@ -110,7 +109,7 @@ async function dumpDatabase(plan: DumpPlan, { source, signal }: BackupContext): 
         'pg_dump',
         [
           ...buildPgDumpArguments({ ...plan, jobs }),
-          ...superuserConnectionArguments(machine),
+          ...localConnectionArguments(machine),
           ...dumpArguments,
           '--verbose',
         ],
@@ -138,14 +137,3 @@ function describeOmissions(
   ];
   return remarks.length === 0 ? {} : { remark: remarks.join('; ') };
 }
-
-/** Arguments for connecting as the superuser over the Unix socket. */
-export const superuserConnectionArguments = ({
-  socketDirectory,
-  port,
-}: ServerEnvironment): readonly string[] => [
-  `--host=${socketDirectory}`,
-  `--port=${port}`,
-  '--username=postgres',
-  '--no-password',
-];

@@ -22,7 +22,9 @@ export async function listFilesWithChecksums(
   known: ReadonlyMap<string, BackupFileEntry>,
   signal: AbortSignal,
 ): Promise<BackupFileList> {
-  const { directories, files } = await walk(folder, '');
+  const tree: DirectoryTree = { directories: [], files: [] };
+  await walk(folder, '', tree);
+  const { directories, files } = tree;
   const unknown: string[] = [];
   await forEachInSlices(files, (path) => {
     if (!known.has(path)) unknown.push(path);
@@ -63,27 +65,22 @@ export async function hashFiles(
 }
 
 interface DirectoryTree {
-  readonly directories: readonly string[];
-  readonly files: readonly string[];
+  readonly directories: string[];
+  readonly files: string[];
 }
 
 /** Lists the tree in sorted order. Rejects symlinks, because a backup must be self-contained. */
-async function walk(folder: string, subdirectory: string): Promise<DirectoryTree> {
-  const directories: string[] = [];
-  const files: string[] = [];
+async function walk(folder: string, subdirectory: string, tree: DirectoryTree): Promise<void> {
   const entries = await readdir(join(folder, subdirectory), { withFileTypes: true });
   for (const entry of entries.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
     const path = subdirectory === '' ? entry.name : `${subdirectory}/${entry.name}`;
     if (entry.isDirectory()) {
-      const inner = await walk(folder, path);
-      directories.push(path, ...inner.directories);
-      // Avoid `push(...inner.files)`, which would overflow the stack for a large directory.
-      for (const file of inner.files) files.push(file);
-    } else if (entry.isFile()) files.push(path);
+      tree.directories.push(path);
+      await walk(folder, path, tree);
+    } else if (entry.isFile()) tree.files.push(path);
     else {
       const message = `could not back up ${join(folder, path)}: not a regular file or directory`;
       throw new OperatingError('refused', 'StrangeFile', message);
     }
   }
-  return { directories, files };
 }

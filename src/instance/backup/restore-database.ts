@@ -6,7 +6,7 @@
 import { randomBytes } from 'node:crypto';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { runPostgresClient } from '../../adapters/postgres/clients';
+import { runPostgresClient, localConnectionArguments } from '../../adapters/postgres/clients';
 import {
   BEGIN_FUNCTION_PATHS_SQL,
   END_FUNCTION_PATHS_SQL,
@@ -38,9 +38,9 @@ import {
   isEventTriggerTocEntry,
   parseTocEntry,
   buildPgRestoreArguments,
-  partitionSuperuserTocEntries,
   type PgRestoreOptions,
   type PgRestoreSection,
+  isLargeObjectTocEntry,
 } from '../../core/backups/dump';
 import { errorMessage } from '../../core/base/errors';
 import { DUMP_LOADER_ROLE } from '../../core/base/names';
@@ -73,65 +73,67 @@ const DEPENDENT_OBJECTS_STILL_EXIST = '2BP01';
 const PASSWORD_BYTES = 24;
 const MISSING_OBJECT = /ERROR: +((?!role ).* does not exist)$/;
 
+interface Restore
+  extends RestoreDatabaseOptions, Pick<PgRestoreOptions, 'omitsOwners' | 'continuesOnError'> {
+  /** The dump of the database. */
+  readonly directory: string;
+  readonly create?: boolean;
+  /** Password of the role that loads rows. If absent, pg_restore connects as the superuser. */
+  readonly password?: string;
+}
+
 export async function restoreDatabase(
   directory: string,
   options: RestoreDatabaseOptions,
 ): Promise<void> {
-  const { withRows } = options;
-  await restorePreData(directory, options);
-  const hasTimescale = (await queryOnce(HAS_TIMESCALEDB_SQL, options)).length > 0;
-  if (hasTimescale) await queryOnce(BEGIN_TIMESCALEDB_RESTORE_SQL, options);
-  if (withRows) await restoreRows(directory, hasTimescale ? { ...options, jobs: 1 } : options);
-  await restorePostData(directory, options);
-  if (hasTimescale) await queryOnce(END_TIMESCALEDB_RESTORE_SQL, options);
+  const restore = { ...options, directory };
+  await restorePreData(restore);
+  const hasTimescale = (await queryOnce(HAS_TIMESCALEDB_SQL, restore)).length > 0;
+  if (hasTimescale) await queryOnce(BEGIN_TIMESCALEDB_RESTORE_SQL, restore);
+  if (restore.withRows) await restoreRows(hasTimescale ? { ...restore, jobs: 1 } : restore);
+  await restorePostData(restore);
+  if (hasTimescale) await queryOnce(END_TIMESCALEDB_RESTORE_SQL, restore);
 }
 
 const hasType = (type: string) => (line: string) =>
   parseTocEntry(line)?.startsWith(`${type} `) === true;
 
-async function restorePreData(directory: string, options: RestoreDatabaseOptions): Promise<void> {
-  const part = { create: false, database: options.database };
-  const lines = await listEntries(directory, 'pre-data', options);
-  const creation = { ...part, create: true, database: 'template1' };
-  await restoreEntries(directory, lines.filter(isDatabaseTocEntry), creation, options);
+async function restorePreData(restore: Restore): Promise<void> {
+  const lines = await listEntries('pre-data', restore);
+  const creation = { ...restore, create: true, database: 'template1' };
+  await restoreEntries(lines.filter(isDatabaseTocEntry), creation);
   const contents = lines.filter((line) => !isDatabaseTocEntry(line));
   const objects = contents.filter((line) => !hasType('ACL')(line));
-  await queryOnce(BEGIN_FUNCTION_PATHS_SQL, options);
-  await restoreGuarded(directory, objects, part, options);
-  await queryOnce(SET_FUNCTION_PATHS_SQL, options);
-  await restoreGrants(directory, contents.filter(hasType('ACL')), part, options);
+  await queryOnce(BEGIN_FUNCTION_PATHS_SQL, restore);
+  await restoreGuarded(objects, restore);
+  await queryOnce(SET_FUNCTION_PATHS_SQL, restore);
+  await restoreGrants(contents.filter(hasType('ACL')), restore);
 }
 
 /** Creates event triggers last, because refreshing the materialized views would fire them. */
-async function restorePostData(directory: string, options: RestoreDatabaseOptions): Promise<void> {
-  const part = { create: false, database: options.database };
-  const lines = (await listEntries(directory, 'post-data', options)).filter(
+async function restorePostData(restore: Restore): Promise<void> {
+  const lines = (await listEntries('post-data', restore)).filter(
     (line) => !isDatabaseTocEntry(line),
   );
   // Unlike indexes and foreign keys, these are validated as the current role.
   const isCheck = hasType('CHECK CONSTRAINT');
-  await restoreGuarded(directory, lines.filter(isCheck), part, options);
+  await restoreGuarded(lines.filter(isCheck), restore);
   const others = lines.filter((line) => !isEventTriggerTocEntry(line) && !isCheck(line));
-  await restoreEntries(directory, others, part, options);
-  const paths = await queryOnce<FunctionPath>(LIST_FUNCTION_PATHS_SQL, options);
-  options.onFunctionPaths?.(paths);
-  await queryOnce(END_FUNCTION_PATHS_SQL, options);
+  await restoreEntries(others, restore);
+  const paths = await queryOnce<FunctionPath>(LIST_FUNCTION_PATHS_SQL, restore);
+  restore.onFunctionPaths?.(paths);
+  await queryOnce(END_FUNCTION_PATHS_SQL, restore);
   const triggers = lines.filter(isEventTriggerTocEntry);
-  const omitsOwners = options.reassignsEventTriggers;
-  await restoreEntries(directory, triggers, { ...part, omitsOwners }, { ...options, jobs: 1 });
+  const omitsOwners = restore.reassignsEventTriggers;
+  await restoreEntries(triggers, { ...restore, omitsOwners, jobs: 1 });
 }
 
 /** A failure leaves the guard in the database, which the caller then discards. */
-async function restoreGuarded(
-  directory: string,
-  entries: readonly string[],
-  part: Part,
-  options: RestoreDatabaseOptions,
-): Promise<void> {
+async function restoreGuarded(entries: readonly string[], restore: Restore): Promise<void> {
   if (entries.length === 0) return;
-  await queryOnce(GUARD_OWNER_FUNCTIONS_SQL, options);
-  await restoreEntries(directory, entries, part, options);
-  const { address, database } = options;
+  await queryOnce(GUARD_OWNER_FUNCTIONS_SQL, restore);
+  await restoreEntries(entries, restore);
+  const { address, database } = restore;
   await withLocalConnection({ ...address, database }, async (connection) => {
     const limit = { timeoutMs: TIMEOUT_MS };
     await connection.query(STOP_GUARDING_SQL, limit);
@@ -142,19 +144,14 @@ async function restoreGuarded(
   });
 }
 
-async function restoreGrants(
-  directory: string,
-  entries: readonly string[],
-  part: Part,
-  options: RestoreDatabaseOptions,
-): Promise<void> {
-  const { onSkippedGrant } = options;
+async function restoreGrants(entries: readonly string[], restore: Restore): Promise<void> {
+  const { onSkippedGrant } = restore;
   const reasons: string[] = [];
   const onLine = (line: string): void =>
     void reasons.push(...(MISSING_OBJECT.exec(line)?.slice(1) ?? []));
-  const tolerant = { ...part, continuesOnError: onSkippedGrant !== undefined };
+  const continuesOnError = onSkippedGrant !== undefined;
   try {
-    await restoreEntries(directory, entries, tolerant, { ...options, jobs: 1, onLine });
+    await restoreEntries(entries, { ...restore, continuesOnError, jobs: 1, onLine });
   } catch (error) {
     if (!errorMessage(error).endsWith(`errors ignored on restore: ${reasons.length}`)) throw error;
     for (const reason of reasons) onSkippedGrant?.(reason);
@@ -162,9 +159,8 @@ async function restoreGrants(
 }
 
 async function listEntries(
-  directory: string,
   section: PgRestoreSection,
-  { binDirectory, signal, shouldCreate, omitsEntry }: RestoreDatabaseOptions,
+  { directory, binDirectory, signal, shouldCreate, omitsEntry }: Restore,
 ): Promise<readonly string[]> {
   const list = await runPostgresClient(
     'pg_restore',
@@ -177,18 +173,24 @@ async function listEntries(
   });
 }
 
-async function restoreEntries(
-  directory: string,
-  entries: readonly string[],
-  part: Part,
-  options: RestoreDatabaseOptions,
-): Promise<void> {
+async function restoreEntries(entries: readonly string[], restore: Restore): Promise<void> {
   if (entries.length === 0) return;
-  const folder = await mkdtemp(join(options.address.socketDirectory, 'entries-'));
+  const { address, binDirectory, signal, isLowPriority, onLine, password } = restore;
+  const folder = await mkdtemp(join(address.socketDirectory, 'entries-'));
   try {
     const list = join(folder, 'list');
     await writeFile(list, `${entries.join('\n')}\n`);
-    await restore(directory, { ...part, list }, options);
+    const commandLine = [
+      ...buildPgRestoreArguments(restore.directory, { create: false, ...restore, list }),
+      ...localConnectionArguments(address, password === undefined ? 'postgres' : DUMP_LOADER_ROLE),
+    ];
+    await runPostgresClient('pg_restore', commandLine, {
+      binDirectory,
+      ...(signal === undefined ? {} : { signal }),
+      ...(isLowPriority === undefined ? {} : { isLowPriority }),
+      ...(onLine === undefined ? {} : { onLine }),
+      ...(password === undefined ? {} : { kind: 'user' as const, password }),
+    });
   } finally {
     await rm(folder, { recursive: true, force: true });
   }
@@ -196,65 +198,30 @@ async function restoreEntries(
 
 async function queryOnce<Row extends object>(
   text: string,
-  { address, database }: RestoreDatabaseOptions,
+  { address, database }: Restore,
 ): Promise<readonly Row[]> {
   return await withLocalConnection({ ...address, database }, (connection) =>
     connection.query<Row>(text, { timeoutMs: TIMEOUT_MS }),
   );
 }
 
-interface Part extends Pick<PgRestoreOptions, 'omitsOwners' | 'continuesOnError'> {
-  readonly create: boolean;
-  readonly database: string;
-  /** Password of the role that loads rows. If absent, pg_restore connects as the superuser. */
-  readonly password?: string;
-}
-
-async function restore(
-  directory: string,
-  { password, ...part }: Part & Pick<PgRestoreOptions, 'list'>,
-  options: RestoreDatabaseOptions,
-): Promise<void> {
-  const { address, binDirectory, signal, isLowPriority, onLine, jobs, omitsTablespaces } = options;
-  const user = password === undefined ? 'postgres' : DUMP_LOADER_ROLE;
-  const connectionArguments = [`--host=${address.socketDirectory}`, `--port=${address.port}`];
-  await runPostgresClient(
-    'pg_restore',
-    [
-      ...buildPgRestoreArguments(directory, { ...part, jobs, omitsTablespaces }),
-      ...connectionArguments,
-      `--username=${user}`,
-      '--no-password',
-    ],
-    {
-      binDirectory,
-      ...(signal === undefined ? {} : { signal }),
-      ...(isLowPriority === undefined ? {} : { isLowPriority }),
-      ...(onLine === undefined ? {} : { onLine }),
-      ...(password === undefined ? {} : { kind: 'user' as const, password }),
-    },
-  );
-}
-
-async function restoreRows(directory: string, options: RestoreDatabaseOptions): Promise<void> {
-  const { address, database } = options;
+async function restoreRows(restore: Restore): Promise<void> {
+  const { address, database } = restore;
   await withLocalConnection({ ...address, database }, async (connection) => {
     const [list, superusers] = await Promise.all([
-      listEntries(directory, 'data', options),
+      listEntries('data', restore),
       connection.query<{ entry: string }>(SUPERUSER_OWNED_TOC_ENTRIES_SQL, {
         timeoutMs: TIMEOUT_MS,
       }),
     ]);
-    const parts = partitionSuperuserTocEntries(
-      list.filter((line) => !isDatabaseTocEntry(line)).join('\n'),
-      superusers.map(({ entry }) => entry),
-    );
-    const part = { create: false, database };
-    await restoreEntries(directory, parts.superusers, part, options);
+    const owned = new Set(superusers.map(({ entry }) => entry));
+    const needsSuperuser = (line: string): boolean =>
+      owned.has(parseTocEntry(line) ?? '') || isLargeObjectTocEntry(line);
+    const contents = list.filter((line) => !isDatabaseTocEntry(line));
+    await restoreEntries(contents.filter(needsSuperuser), restore);
+    const others = contents.filter((line) => !needsSuperuser(line));
     await withLoaderRole(connection, database, (password) =>
-      writeAsOwners(connection, parts.others, (lines) =>
-        restoreEntries(directory, lines, { ...part, password }, options),
-      ),
+      writeAsOwners(connection, others, (lines) => restoreEntries(lines, { ...restore, password })),
     );
   });
 }
@@ -296,19 +263,16 @@ async function withLoaderRole(
   database: string,
   use: (password: string) => Promise<void>,
 ): Promise<void> {
-  const run = async (text: string): Promise<void> => {
-    await connection.query(text, { timeoutMs: TIMEOUT_MS });
-  };
   const query = async <Row extends object>(text: string): Promise<readonly Row[]> =>
     await connection.query<Row>(text, { timeoutMs: TIMEOUT_MS });
   const password = randomBytes(PASSWORD_BYTES).toString('hex');
   const end = async (): Promise<void> => {
-    await run(`drop owned by ${DUMP_LOADER_ROLE}`);
+    await query(`drop owned by ${DUMP_LOADER_ROLE}`);
     try {
-      await run(`drop role ${DUMP_LOADER_ROLE}`);
+      await query(`drop role ${DUMP_LOADER_ROLE}`);
     } catch (error) {
       // An interrupted restore may have left the role with dependencies in another database.
-      await run(`alter role ${DUMP_LOADER_ROLE} nologin password null`);
+      await query(`alter role ${DUMP_LOADER_ROLE} nologin password null`);
       if ((error as { code?: unknown }).code !== DEPENDENT_OBJECTS_STILL_EXIST) throw error;
     }
   };
@@ -317,23 +281,25 @@ async function withLoaderRole(
   if (await roleExists()) await end();
   const [limit] = await query<{ limit: number }>(CONNECTION_LIMIT_SQL);
   const verb = (await roleExists()) ? 'alter' : 'create';
-  await run(
+  await query(
     `${verb} role ${DUMP_LOADER_ROLE} login bypassrls password '${buildScramVerifier(password)}'`,
   );
   try {
     for (const { owner } of await query<{ owner: string }>(TABLE_OWNERS_SQL)) {
-      await run(`grant ${quotePgIdentifier(owner)} to ${DUMP_LOADER_ROLE}`);
+      await query(`grant ${quotePgIdentifier(owner)} to ${DUMP_LOADER_ROLE}`);
     }
     const connectPrivilegeSql = `select from pg_database where datname = current_database()
       and has_database_privilege('${DUMP_LOADER_ROLE}', oid, 'connect')`;
     if ((await query(connectPrivilegeSql)).length === 0) {
-      await run(`grant connect on database ${quotePgIdentifier(database)} to ${DUMP_LOADER_ROLE}`);
+      await query(
+        `grant connect on database ${quotePgIdentifier(database)} to ${DUMP_LOADER_ROLE}`,
+      );
     }
     const isLimited = limit !== undefined && limit.limit !== -1;
-    if (isLimited) await run(`alter database ${quotePgIdentifier(database)} connection limit -1`);
+    if (isLimited) await query(`alter database ${quotePgIdentifier(database)} connection limit -1`);
     await use(password);
     if (isLimited) {
-      await run(`alter database ${quotePgIdentifier(database)} connection limit ${limit.limit}`);
+      await query(`alter database ${quotePgIdentifier(database)} connection limit ${limit.limit}`);
     }
   } finally {
     await end();

@@ -16,7 +16,7 @@ import {
 } from './catalogue';
 import { requireDiskSpace } from './disk-space';
 import { createTarExtractor } from './extract-tar';
-import { fallbackIfNotFound } from '../../adapters/files/missing';
+import { fallbackIfNotFound, pathExists } from '../../adapters/files/missing';
 import { withWriteBehind } from '../../adapters/postgres/write-behind';
 import { type BackupFileEntry } from '../../core/backups/file-list';
 import { mayHaveWrongVisibilityMaps } from '../../core/backups/incremental-defect';
@@ -62,7 +62,7 @@ export async function createDataDirectoryFromBackup(
   destination: string,
   options: UnpackBackupOptions,
 ): Promise<void> {
-  if (await exists(destination)) {
+  if (await pathExists(destination)) {
     const message = `could not unpack the backup: destination ${destination} already exists`;
     throw new OperatingError('refused', 'DestinationExists', message);
   }
@@ -285,11 +285,4 @@ function requireChain(chain: BackupChain): void {
       : `backup ${backup.id} is a ${backup.method}, not a physical backup`;
     throw new OperatingError('refused', 'ChainBroken', message);
   }
-}
-
-async function exists(path: string): Promise<boolean> {
-  return await lstat(path).then(
-    () => true,
-    () => false,
-  );
 }

@@ -11,7 +11,7 @@ import {
   type LocalConnection,
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
-import { runPostgresClient } from '../../adapters/postgres/clients';
+import { runPostgresClient, localConnectionArguments } from '../../adapters/postgres/clients';
 import { runProgram } from '../../adapters/postgres/programs';
 import { TOTAL_DATABASE_SIZE_SQL, DUMP_REQUIRED_SETTINGS_SQL } from '../../adapters/postgres/sql';
 import { type BackupVerification } from '../../core/model/types/backup';
@@ -27,9 +27,11 @@ import { restoreDatabase } from './restore-database';
 import { TemporaryServer } from '../postgres/temporary-server';
 import { DUMPED_DATABASES, type DumpedDatabase } from '../../adapters/stored/dumped-databases';
 
-export interface VerifyDumpOptions {
+export interface VerifyBackupOptions {
   readonly catalogue: BackupCatalogue;
+  /** The directory that contains the PostgreSQL binaries. If empty, they are looked up in PATH. */
   readonly binDirectory: string;
+  /** The server that was backed up. */
   readonly machine: ServerEnvironment;
   readonly signal: AbortSignal;
 }
@@ -48,7 +50,16 @@ const ENVIRONMENT_FAILURE =
 /** This error is harmless, because initdb creates the role. */
 const EXPECTED = /role "postgres" already exists/;
 
-interface ScratchRestore extends VerifyDumpOptions {
+const INITDB_ARGUMENTS = [
+  '--username=postgres',
+  '--encoding=UTF8',
+  '--locale=C.UTF-8',
+  '--auth=peer',
+  '--no-instructions',
+  '--no-sync',
+];
+
+interface ScratchRestore extends VerifyBackupOptions {
   readonly address: LocalPostgresAddress;
   /** The directory that contains the dump. */
   readonly data: string;
@@ -57,11 +68,14 @@ interface ScratchRestore extends VerifyDumpOptions {
 
 export async function verifyDump(
   { backup, directory }: StoredBackup,
-  options: VerifyDumpOptions,
+  options: VerifyBackupOptions,
 ): Promise<Omit<BackupVerification, 'at'>> {
   const { catalogue, machine } = options;
   return await withLocalConnection(machine, async (source) => {
-    const parameters = await readRestoreParameters(source);
+    const rows = await source.query<{ name: string; value: string }>(DUMP_REQUIRED_SETTINGS_SQL, {
+      timeoutMs: TIMEOUT_MS,
+    });
+    const parameters = Object.fromEntries(rows.map(({ name, value }) => [name, value]));
     const spaceShortage = await findSpaceShortage(source, options);
     const socketDirectory = join(machine.socketDirectory, 'trial');
     const address = { socketDirectory, port: PORT, database: 'template1' };
@@ -80,18 +94,9 @@ export async function verifyDump(
   });
 }
 
-async function readRestoreParameters(
-  source: LocalConnection,
-): Promise<Readonly<Record<string, string>>> {
-  const rows = await source.query<{ name: string; value: string }>(DUMP_REQUIRED_SETTINGS_SQL, {
-    timeoutMs: TIMEOUT_MS,
-  });
-  return Object.fromEntries(rows.map(({ name, value }) => [name, value]));
-}
-
 async function findSpaceShortage(
   source: LocalConnection,
-  { catalogue }: VerifyDumpOptions,
+  { catalogue }: VerifyBackupOptions,
 ): Promise<string | null> {
   const [row] = await source.query<{ bytes: string }>(TOTAL_DATABASE_SIZE_SQL, {
     timeoutMs: TIMEOUT_MS,
@@ -117,33 +122,19 @@ async function withServer(
 ): Promise<string | null> {
   const { binDirectory, signal, address } = scratchRestore;
   const { socketDirectory } = address;
-  const initdbArguments = [
-    '--username=postgres',
-    '--encoding=UTF8',
-    '--locale=C.UTF-8',
-    '--auth=peer',
-  ];
-  await runProgram(
-    'initdb',
-    ['-D', directory, ...initdbArguments, '--no-instructions', '--no-sync'],
-    {
-      binDirectory,
-      signal,
-      isLowPriority: true,
-    },
-  );
+  const program = { binDirectory, isLowPriority: true };
+  await runProgram('initdb', ['-D', directory, ...INITDB_ARGUMENTS], { ...program, signal });
   await writeFileDurably(
     join(directory, MAIN_CONFIG_FILE),
     renderDumpVerificationSettings(socketDirectory, parameters),
   );
   await writeFileDurably(join(directory, HBA_FILE), renderScratchServerHba([]));
   const options = {
+    ...program,
     directory,
-    binDirectory,
     socketDirectory,
     description: 'a temporary server to verify the dump',
     errorCode: 'TrialFailed' as const,
-    isLowPriority: true,
   };
   return await TemporaryServer.use(options, signal, async () => await restoreAll(scratchRestore));
 }
@@ -191,7 +182,7 @@ async function restoreGlobals(scratchRestore: ScratchRestore): Promise<string | 
       '--quiet',
       '--dbname=template1',
       `--file=${file}`,
-      ...buildConnectionArguments(scratchRestore),
+      ...localConnectionArguments(address),
     ],
     { binDirectory, signal, onLine },
   );
@@ -227,10 +218,3 @@ async function restoreOne(
     return summarizeProgramErrors(output);
   }
 }
-
-const buildConnectionArguments = ({ address }: ScratchRestore): readonly string[] => [
-  `--host=${address.socketDirectory}`,
-  `--port=${address.port}`,
-  '--username=postgres',
-  '--no-password',
-];

@@ -3,21 +3,11 @@ import { join } from 'node:path';
 import { isPhysicalBackup } from '../../core/backups/backup';
 import { type BackupVerification } from '../../core/model/types/backup';
 import { OperatingError } from '../../core/base/errors';
-import { type ServerEnvironment } from '../../core/databases/settings';
-import { BACKUP_DATA_DIRECTORY, type BackupCatalogue, type StoredBackup } from './catalogue';
+import { BACKUP_DATA_DIRECTORY, type StoredBackup } from './catalogue';
 import { summarizeProgramErrors, explainBackupFailure } from './failures';
 import { hashFiles, HASH_BATCH_SIZE } from './list-files';
-import { verifyDump } from './verify-dump';
+import { verifyDump, type VerifyBackupOptions } from './verify-dump';
 import { compareWithManifest, inspectTarBackup } from './verify-contents';
-
-export interface VerifyBackupOptions {
-  readonly catalogue: BackupCatalogue;
-  /** The directory that contains the PostgreSQL binaries. If empty, they are looked up in PATH. */
-  readonly binDirectory: string;
-  /** The server that was backed up. */
-  readonly machine: ServerEnvironment;
-  readonly signal: AbortSignal;
-}
 
 /**
  * Verifies a backup and stores the result with it. Throws if verification could not be completed,

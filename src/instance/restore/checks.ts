@@ -3,7 +3,11 @@ import {
   withLocalConnection,
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
-import { runPostgresClient, type ClientProgramOptions } from '../../adapters/postgres/clients';
+import {
+  runPostgresClient,
+  type ClientProgramOptions,
+  localConnectionArguments,
+} from '../../adapters/postgres/clients';
 import { runProgram } from '../../adapters/postgres/programs';
 import { errorMessage } from '../../core/base/errors';
 import { quotePgIdentifier } from '../../adapters/postgres/sql';
@@ -14,6 +18,7 @@ import {
   HAS_VISIBILITY_CHECK_SQL,
   WRONG_VISIBILITY_MAPS_SQL,
 } from './recovery-sql';
+import { quoteConninfoValue } from '../../core/backups/dump';
 
 /** A user-defined query and its expected output. */
 export interface ValidationQueryCheck {
@@ -87,7 +92,7 @@ export async function runValidationQuery(
   { name, database, role, query, expect }: ValidationQueryCheck,
   signal: AbortSignal,
 ): Promise<RestoreCheckResult> {
-  const connection = `dbname=${quoted(database)} user=${quoted(role)}`;
+  const connection = `dbname=${quoteConninfoValue(database)} user=${quoteConninfoValue(role)}`;
   const text = ` ${query}`;
   const options = ['-X', '-A', '-t', '-q', '-v', 'ON_ERROR_STOP=1', '-d', connection, '-c', text];
   const settings = { statement_timeout: String(QUERY_MAX_MS) };
@@ -140,7 +145,13 @@ async function checkVisibilityMaps(
   if ((await queryDatabase(server, 'postgres', HAS_VISIBILITY_CHECK_SQL)).length === 0) return [];
   const problems: string[] = [];
   for (const { database } of databases) {
-    const options = ['-XAtq', '-v', 'ON_ERROR_STOP=1', '-d', `dbname=${quoted(database)}`];
+    const options = [
+      '-XAtq',
+      '-v',
+      'ON_ERROR_STOP=1',
+      '-d',
+      `dbname=${quoteConninfoValue(database)}`,
+    ];
     const statements = WRONG_VISIBILITY_MAPS_SQL.flatMap((text) => ['-c', text]);
     const tables = (
       await run(server, 'psql', [...options, ...statements], {
@@ -219,17 +230,15 @@ async function run(
   programArguments: readonly string[],
   options: Pick<ClientProgramOptions, 'signal' | 'settings' | 'kind'>,
 ): Promise<string> {
-  const { socketDirectory, port } = address;
-  const connectionArguments = ['-h', socketDirectory, '-p', String(port), '-U', 'postgres', '-w'];
-  return await runPostgresClient(name, [...connectionArguments, ...programArguments], {
-    binDirectory,
-    ...options,
-  });
+  return await runPostgresClient(
+    name,
+    [...localConnectionArguments(address), ...programArguments],
+    {
+      binDirectory,
+      ...options,
+    },
+  );
 }
-
-/** Quotes a connection string value (PostgreSQL manual: "Keyword/Value Connection Strings"). */
-const quoted = (value: string): string =>
-  `'${value.replaceAll('\\', '\\\\').replaceAll("'", "\\'")}'`;
 
 const short = (text: string): string =>
   JSON.stringify(text.length > 200 ? `${text.slice(0, 200)}…` : text);

@@ -49,14 +49,22 @@ async function listOnce(location: StoreLocation, shouldVerify: boolean): Promise
 async function verifyDumps(reader: OffSiteStoreReader): Promise<void> {
   for (const { id, method } of reader.backups) {
     const item = `backups/${id}`;
-    if (method !== 'dump' || !isRemoteFileAvailable(reader, item)) continue;
-    await reader.withRun(item, async (run) => {
-      await forEachConcurrently(
-        listUploadParts(item, run),
-        async (part) => await reader.readPart(part),
-      );
-    });
+    if (method === 'dump' && isRemoteFileAvailable(reader, item)) {
+      await readItem(reader, item, true);
+    }
   }
+}
+
+/** Without `isWhole`, reads only the first part. */
+async function readItem(reader: OffSiteStoreReader, item: string, isWhole: boolean): Promise<void> {
+  await reader.withRun(item, async (run) => {
+    if (isWhole && item.startsWith('wal/')) {
+      await rm(await reader.readSegment(item, run));
+      return;
+    }
+    const parts = listUploadParts(item, run).slice(0, isWhole ? undefined : 1);
+    await forEachConcurrently(parts, async (part) => await reader.readPart(part));
+  });
 }
 
 /**
@@ -68,14 +76,7 @@ async function probe(reader: OffSiteStoreReader, shouldVerify: boolean): Promise
   const read = async (item: string): Promise<void> => {
     if (probed.has(item)) return;
     probed.add(item);
-    await reader.withRun(item, async (run) => {
-      if (shouldVerify && item.startsWith('wal/')) {
-        await rm(await reader.readSegment(item, run));
-        return;
-      }
-      const parts = listUploadParts(item, run).slice(0, shouldVerify ? undefined : 1);
-      await forEachConcurrently(parts, async (part) => await reader.readPart(part));
-    });
+    await readItem(reader, item, shouldVerify);
   };
   for (let known = -1; known < reader.unreadable.size;) {
     await reader.readOpenSegments(RESTORE_TO_LATEST_REQUEST);

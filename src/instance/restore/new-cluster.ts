@@ -180,21 +180,26 @@ async function recover(plan: RestorePlan, attempt: Attempt): Promise<RecoveryRes
       spoolDirectory: join(options.spoolDirectory, 'replay'),
       prepare: (path, name) => walRewriter.prepare(path, name),
     });
-    const recovery = await server
-      .recover(recoveryOrder(plan, source.restoreCommand, attempt), signal)
-      .finally(() => source.close());
-    if (recovery.problem === null) await keep(server, options);
-    else await server.remove();
+    const request: RecoveryRequest = {
+      target: { ...plan.target, action: 'promote' },
+      expected: plan.expected,
+      isBehindAll: plan.isBehindAll,
+      parameters: options.parameters,
+      keepsData: true,
+      inspectArchive: () => ({ histories: plan.wal.histories, damaged: archive.damaged() }),
+      restoreCommand: source.restoreCommand,
+      onProgress: (progress) => options.onProgress(formatReplayProgress(progress)),
+    };
+    const recovery = await server.recover(request, signal).finally(() => source.close());
+    if (recovery.problem === null) {
+      await disableInheritedSubscriptions(server.connection, directory);
+      await server.keep();
+    } else await server.remove();
     return recovery;
   } catch (error) {
     await server.remove();
     throw error;
   }
-}
-
-async function keep(server: ScratchServer, { directory }: NewClusterOptions): Promise<void> {
-  await disableInheritedSubscriptions(server.connection, directory);
-  await server.keep();
 }
 
 async function unpack(id: string, { archive, order, options }: Attempt): Promise<void> {
@@ -219,23 +224,6 @@ async function unpack(id: string, { archive, order, options }: Attempt): Promise
     release();
     await removeLargeTree(scratch);
   }
-}
-
-function recoveryOrder(
-  { target, expected, isBehindAll, wal }: RestorePlan,
-  restoreCommand: string,
-  { archive, options: { parameters, onProgress } }: Attempt,
-): RecoveryRequest {
-  return {
-    target: { ...target, action: 'promote' },
-    expected,
-    isBehindAll,
-    parameters,
-    keepsData: true,
-    inspectArchive: () => ({ histories: wal.histories, damaged: archive.damaged() }),
-    restoreCommand,
-    onProgress: (progress) => onProgress(formatReplayProgress(progress)),
-  };
 }
 
 const MEGABYTE = 1024 ** 2;

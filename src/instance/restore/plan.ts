@@ -182,8 +182,7 @@ function requireAllWal(
 ): void {
   const because = incompleteRestoreReason(request, choice, restorable);
   if (because === null) return;
-  const message = `could not restore to ${describeRecoveryTarget(request.target)}: ${because}`;
-  throw new OperatingError('refused', 'WalMissing', message);
+  throw unreachable(request.target, because, 'WalMissing');
 }
 
 function choose(request: RestoreRequest, restorable: RestorableArchive): SelectedBackup {

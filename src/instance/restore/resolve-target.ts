@@ -1,8 +1,5 @@
 /** Translates the user's recovery target into the one that is passed to PostgreSQL. */
-import {
-  type BackupSelection,
-  type RestoreRequest,
-} from '../../core/backups/archive/choose-backup';
+import { type RestoreRequest } from '../../core/backups/archive/choose-backup';
 import { type BaseBackup } from '../../core/backups/archive/backups';
 import { describeSegmentRange } from '../../core/backups/archive/inventory';
 import { segmentNumberBeforeLsn, segmentNumberAtLsn } from '../../core/backups/archive/wal-files';
@@ -19,6 +16,7 @@ import {
   type WalSearchRange,
 } from './stop-search';
 import { type WalReader } from './wal-records';
+import { type SelectedBackup } from '../../core/backups/restore/later-wal';
 
 export type RecoveryTargetResolution =
   | {
@@ -37,7 +35,7 @@ export type RecoveryTargetResolution =
 
 interface ResolutionContext {
   /** The backup and WAL selected for the originally requested target. */
-  readonly choice: Extract<BackupSelection, { kind: 'chosen' }>;
+  readonly choice: SelectedBackup;
   readonly wal: ReplayRange;
   readonly histories: TimelineHistoryFiles;
   readonly records: WalReader;
@@ -150,15 +148,9 @@ function justBefore(
 /** Handles a recovery target that was not found in the available WAL. */
 function resolveTargetPastEnd(
   request: RestoreRequest,
-  context: ResolutionContext,
+  { choice, wal: { segmentBytes }, histories, completeUntilMs }: ResolutionContext,
 ): RecoveryTargetResolution {
   const { target } = request;
-  const {
-    choice,
-    wal: { segmentBytes },
-    histories,
-    completeUntilMs,
-  } = context;
   const { untilLsn, missingSegments } = choice.replayRange;
   const targetDescription = describeRecoveryTarget(target);
   if (target.point.kind === 'xid' || target.point.kind === 'name') {

@@ -12,13 +12,12 @@ import {
 import { writeFileDurably } from '../../adapters/postgres/durable-files';
 import { moveTablespacesIntoDataDirectory } from '../../adapters/postgres/tablespaces';
 import {
-  formatSegmentName,
   parseWalFileName,
-  segmentNumberAtLsn,
   type WalFile,
   formatWalFileName,
   segmentFile,
   segmentNumberBeforeLsn,
+  segmentNameAtLsn,
 } from '../../core/backups/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/base/errors';
 import { type RestoreJournal } from '../../core/backups/restore/in-place';
@@ -66,11 +65,13 @@ const RECOVERY_POLL_MS = 100;
 /** Writes the currently assigned settings to a data directory that is not in use yet. */
 export type ConfigWriter = (directory: string) => Promise<void>;
 
+type RestoreContext = ActionDependencies<
+  'archive' | 'environment' | 'machine' | 'postgres' | 'restoreMonitor' | 'state'
+>;
+
 /** Replaces the data directory with a copy of a backup, configured for recovery to the target. */
 export async function restoreDataDirectory(
-  context: ActionDependencies<
-    'archive' | 'environment' | 'machine' | 'postgres' | 'restoreMonitor' | 'state'
-  >,
+  context: RestoreContext,
   { order }: Extract<InstanceAction, { kind: 'restore' }>,
   signal: AbortSignal,
   configure: ConfigWriter,
@@ -200,18 +201,12 @@ export async function discardRestoredData(
  * the copy is promoted, and throws if PostgreSQL exits.
  */
 export async function startRestoredServer(
-  context: ActionDependencies<
-    'archive' | 'environment' | 'machine' | 'postgres' | 'restoreMonitor' | 'state'
-  >,
+  context: RestoreContext,
   signal: AbortSignal,
   start: () => Promise<void>,
 ): Promise<void> {
-  const {
-    archive,
-    environment: { dataVolume },
-    machine,
-    restoreMonitor,
-  } = context;
+  const { archive, environment, machine, restoreMonitor } = context;
+  const { dataVolume } = environment;
   const stored = await RESTORE_JOURNAL.read(dataVolume);
   if (stored === null) throw new Error('could not start the restored copy: its journal is missing');
   await archive.prepare();
@@ -296,16 +291,10 @@ export async function prepareRestoredPrimary({
     (records) =>
       completeTimelineHistory(directory, { archive, records, binDirectory, log, hasEnded: true }),
   );
-  const { checkpointLsn, timeline } = await readControlDataWithEndLsn(
-    directory,
-    environment.binDirectory,
-  );
+  const { checkpointLsn, timeline } = await readControlDataWithEndLsn(directory, binDirectory);
   const segmentBytes = archive.database?.segmentBytes ?? 0;
   // The files after the open segment are recycled segments.
-  const inUse = formatSegmentName(
-    { timeline, number: segmentNumberAtLsn(checkpointLsn, segmentBytes) },
-    segmentBytes,
-  );
+  const inUse = segmentNameAtLsn(timeline, checkpointLsn, segmentBytes);
   for (const name of (await readdir(join(directory, 'pg_wal'))).toSorted()) {
     const file = parseWalFileName(name);
     const isNew = file?.kind === 'segment' && file.timeline === timeline && name < inUse;

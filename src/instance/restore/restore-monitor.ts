@@ -53,7 +53,11 @@ import {
 import { type Worker } from '../workers/worker';
 import { type Log } from '../../adapters/log';
 import { type OffSiteRecall, type RecalledFiles } from '../off-site/recall';
-import { RestorePreparation, type RestorePreparationOptions } from './restore-preparation';
+import {
+  RestorePreparation,
+  type RestorePreparationOptions,
+  type Work,
+} from './restore-preparation';
 import { RESTORE_JOURNAL } from '../../adapters/stored/restore-journal';
 
 export interface RestoreMonitorOptions extends RestorePreparationOptions {
@@ -83,11 +87,6 @@ export interface RestoreMonitorOptions extends RestorePreparationOptions {
   /** ID of a restore that reached the end of WAL before its target. */
   readonly unreachedRestoreId: () => string | null;
   readonly onChange: () => void;
-}
-
-interface Work {
-  readonly signal: AbortSignal;
-  readonly onProgress: (message: string) => void;
 }
 
 const WATCH_EVERY_MS = 500;
@@ -257,9 +256,7 @@ export class RestoreMonitor implements Worker {
         .catch(async (error: unknown) => {
           throw await this.#withDamage(error);
         });
-      if (await this.#preparation.prepare(plan.backup, work.signal, work.onProgress)) {
-        return plan;
-      }
+      if (await this.#preparation.prepare(plan.backup, work)) return plan;
       this.#cachedPlan = null;
     }
   }

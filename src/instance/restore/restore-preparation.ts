@@ -10,6 +10,7 @@ import {
 } from '../backup/disk-space';
 import { estimateBackupChainBytes, unpackBackupChain } from '../backup/unpack';
 import { unpackedBackupDirectory } from '../volume/volume';
+import { type TaskRun } from '../task-runner';
 
 export interface RestorePreparationOptions {
   /** The data volume. */
@@ -19,6 +20,8 @@ export interface RestorePreparationOptions {
   /** Ends a drill or preview, which may be using the data volume. */
   readonly freeSpace: () => Promise<void>;
 }
+
+export type Work = Pick<TaskRun, 'signal' | 'onProgress'>;
 
 export class RestorePreparation {
   readonly #options: RestorePreparationOptions;
@@ -38,18 +41,14 @@ export class RestorePreparation {
    * Unpacks a backup, or only verifies it if the running server needs the space. Returns false if it is
    * damaged and cannot be repaired.
    */
-  async prepare(
-    backup: string,
-    signal: AbortSignal,
-    onProgress: (text: string) => void,
-  ): Promise<boolean> {
+  async prepare(backup: string, work: Work): Promise<boolean> {
     if (this.#ready?.backup === backup) return true;
     // A second attempt follows the repair, and reports an error that damage did not cause.
-    let isUnpacked = await this.#unpack(backup, signal, onProgress).catch(() => null);
-    if (isUnpacked !== true && !(await this.#options.backups.ensureIntact(backup, signal))) {
+    let isUnpacked = await this.#unpack(backup, work).catch(() => null);
+    if (isUnpacked !== true && !(await this.#options.backups.ensureIntact(backup, work.signal))) {
       return false;
     }
-    isUnpacked ??= await this.#unpack(backup, signal, onProgress);
+    isUnpacked ??= await this.#unpack(backup, work);
     this.#ready = { backup, isUnpacked };
     return true;
   }
@@ -68,11 +67,7 @@ export class RestorePreparation {
     await removeLargeTree(this.#directory);
   }
 
-  async #unpack(
-    backup: string,
-    caller: AbortSignal,
-    onProgress: (text: string) => void,
-  ): Promise<boolean> {
+  async #unpack(backup: string, { signal: caller, onProgress }: Work): Promise<boolean> {
     const { volume, binDirectory, backups, freeSpace } = this.#options;
     await this.discard();
     const catalogue = await backups.catalogue();

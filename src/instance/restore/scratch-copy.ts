@@ -11,7 +11,7 @@ import { type BackupPin } from '../backup/catalogue';
 import { createDataDirectoryFromBackup } from '../backup/unpack';
 import { TablespaceWalRewriter } from './tablespace-wal-rewriter';
 import { type RestorePlan } from './plan';
-import { createScratchDirectory, type ScratchDirectory } from './scratch';
+import { createScratchDirectory } from './scratch';
 import { type ScratchCopy } from './recovered-copy';
 import { type TaskRun } from '../task-runner';
 import { type InstanceSettings } from '../../core/model/protocol';
@@ -80,11 +80,14 @@ export async function withScratchCopy<T>(
         onProgress: ({ share }) => onProgress(`replaying WAL, ${share}`),
       },
       unpackBackup: async () => {
+        // Incremental backups are extracted here before they are combined.
+        const unpacked = join(scratch.folder, 'unpacked');
+        await mkdir(unpacked, { mode: 0o700 });
         await createDataDirectoryFromBackup(lease.chain, scratch.dataDirectory, {
           binDirectory,
           signal,
           onProgress,
-          scratch: await unpackingFolder(scratch),
+          scratch: unpacked,
           isTemporary: true,
         });
         await walRewriter.prepareAll();
@@ -93,11 +96,4 @@ export async function withScratchCopy<T>(
   } finally {
     await source.close();
   }
-}
-
-/** Creates the directory into which incremental backups are extracted before they are combined. */
-async function unpackingFolder({ folder }: ScratchDirectory): Promise<string> {
-  const path = join(folder, 'unpacked');
-  await mkdir(path, { mode: 0o700 });
-  return path;
 }

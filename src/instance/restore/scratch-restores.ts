@@ -21,21 +21,20 @@ import {
 } from '../../core/backups/restore/scratch-restore';
 import { type Archive } from '../archive/archive';
 import { type BackupManager } from '../backup/backups';
-import { type BackupCatalogue, type BackupPin } from '../backup/catalogue';
+import { type BackupCatalogue } from '../backup/catalogue';
 import { assertCaughtUpWithPrimary, retryUntilCaughtUp } from './catch-up';
 import { withScratchCopy, type ScratchCopyEnvironment } from './scratch-copy';
 import { runRestoreDrill } from './restore-drill';
 import { planRestore, type RestorePlan } from './plan';
 import { type WalSegmentSwitcher } from './wal-switcher';
-import { runPreview, type PreviewOptions } from './preview';
 import { withOffSiteSource, type OffSiteSourceOptions } from './off-site-source';
 import { withWalReader } from './wal-records';
 import { type InstalledPrograms } from '../major-upgrade/installed-programs';
 import { rehearseUpgrade } from '../major-upgrade/rehearsal';
 import { clearScratchSpace, withScratchSpace, type ScratchVolumes } from './scratch-space';
 import { type OffSiteRecall } from '../off-site/recall';
-import { type OpenPreview } from './open-preview';
-import { toRecoveryProblem, type ScratchCopy } from './recovered-copy';
+import { OpenPreview } from './open-preview';
+import { toRecoveryProblem, type ScratchCopy, withRecoveredCopy } from './recovered-copy';
 import { TaskRunner, type TaskRun, type TaskStatus } from '../task-runner';
 
 export interface ScratchRestoreRunnerOptions
@@ -67,6 +66,8 @@ interface Source {
   readonly catalogue: BackupCatalogue;
   /** The scratch directory. */
   readonly root: string;
+  /** The position that a drill must reach. Null for a preview. */
+  readonly primary: WalEndPosition | null;
 }
 
 /** The text that psql prints for the boolean value true. */
@@ -157,9 +158,9 @@ export class ScratchRestoreRunner {
         download,
         async (fetched) => {
           const downloadMs = Math.round(performance.now() - beganMs);
-          const source = { archive: fetched, catalogue: fetched.catalogue, root };
-          const plan = await this.#plan(active, source, primary);
-          const { durations, ...outcome } = await this.#restore(active, source, primary, plan);
+          const source = { archive: fetched, catalogue: fetched.catalogue, root, primary };
+          const plan = await this.#plan(active, source);
+          const { durations, ...outcome } = await this.#restore(active, source, plan);
           return {
             ...outcome,
             durations: { ...durations, unpackMs: durations.unpackMs + downloadMs },
@@ -167,15 +168,15 @@ export class ScratchRestoreRunner {
         },
       );
     }
-    const source = { archive, catalogue: await backups.catalogue(), root };
-    const planLocally = (): Promise<RestorePlan> => this.#plan(active, source, primary);
+    const source = { archive, catalogue: await backups.catalogue(), root, primary };
+    const planLocally = (): Promise<RestorePlan> => this.#plan(active, source);
     const recalled = recall.begin();
     try {
       // A local drill must prove the local archive.
       const plan = await (primary === null
         ? recalled.plan(order, work, planLocally)
         : planLocally());
-      return await this.#restore(active, source, primary, plan);
+      return await this.#restore(active, source, plan);
     } finally {
       await recalled.release();
     }
@@ -191,16 +192,9 @@ export class ScratchRestoreRunner {
     return await retryUntilCaughtUp(async () => await walSwitcher.position(), signal);
   }
 
-  async #plan(
-    { order, signal, onProgress }: ActiveRestore,
-    source: Source,
-    primary: WalEndPosition | null,
-  ): Promise<RestorePlan> {
-    const reading = {
-      archive: source.archive,
-      scratch: source.root,
-      binDirectory: this.#options.binDirectory,
-    };
+  async #plan({ order, signal, onProgress }: ActiveRestore, source: Source): Promise<RestorePlan> {
+    const { archive, root: scratch, primary } = source;
+    const reading = { archive, scratch, binDirectory: this.#options.binDirectory };
     const planUntil = (completeUntilMs: number | null): Promise<RestorePlan> =>
       withWalReader(reading, (records) =>
         planRestore(order, { ...source, records, completeUntilMs }),
@@ -226,11 +220,9 @@ export class ScratchRestoreRunner {
 
   async #restore(
     active: ActiveRestore,
-    source: Source,
-    primary: WalEndPosition | null,
+    { archive, catalogue, root, primary }: Source,
     plan: RestorePlan,
   ): Promise<ScratchRestoreOutcome> {
-    const { archive, catalogue, root } = source;
     const environment = { ...this.#options, archive, root };
     let outcome: ScratchRestoreOutcome | null = null;
     active.signal.throwIfAborted();
@@ -244,17 +236,11 @@ export class ScratchRestoreRunner {
       return outcome;
     } finally {
       lease.release();
-      if (outcome?.problem !== null) this.#scheduleVerification(active, lease);
+      // Verify the local backups after any failure, because damage can cause errors at any stage.
+      if (outcome?.problem !== null && !active.order.isRemote && !active.signal.aborted) {
+        for (const { backup } of lease.chain) this.#options.backups.suspect(backup.id);
+      }
     }
-  }
-
-  /**
-   * Schedules a verification of the local backups after any failure, because a damaged backup can
-   * cause errors at any stage.
-   */
-  #scheduleVerification({ order, signal }: ActiveRestore, { chain }: BackupPin): void {
-    if (order.isRemote || signal.aborted) return;
-    for (const { backup } of chain) this.#options.backups.suspect(backup.id);
   }
 
   async #drill(
@@ -283,17 +269,24 @@ export class ScratchRestoreRunner {
     return { backup, restoredTo, durations, problem: problem ?? shortfall, ...rehearsed };
   }
 
+  /** Runs until it is aborted, unless the target is unreachable, its server exits or its dump ends. */
   async #preview(
     { order, settings, setStatus }: ActiveRestore,
     { caveat }: RestorePlan,
     copy: ScratchCopy,
   ): Promise<ScratchRestoreOutcome> {
     const access = { port: this.#options.previewPort, hba: settings.hba };
-    const onReady: PreviewOptions['onReady'] = ({ message, outcome }, open) => {
+    return await withRecoveredCopy({ ...copy, access }, 'RestoreFailed', async (recovered) => {
+      const { server, message, outcome } = recovered;
+      const open = new OpenPreview({ address: server.address, binDirectory: copy.binDirectory });
       this.#open = open;
       const words = caveat === null ? message : `${message}; ${caveat}`;
       setStatus({ state: 'ready', words, outcome });
-    };
-    return await runPreview({ ...copy, access }, { onReady, isForDump: order.isForDump });
+      const isOver = (): boolean => order.isForDump && open.isDumpOver;
+      await server.ended(copy.signal, isOver);
+      if (isOver()) return outcome;
+      const exited = 'the preview server exited unexpectedly. Check the log for the cause';
+      return { problem: { reason: 'PreviewEnded', message: exited } };
+    });
   }
 }

@@ -79,7 +79,10 @@ export class SourceArchive {
     const broken: BrokenBackup[] = [];
     const systems: ArchivedSystem[] = [];
     for (const systemIdentifier of identifiers) {
-      const listing = await catalogueOf(systemIdentifier, options).list();
+      const listing = await BackupCatalogue.view({
+        volume: options.directory,
+        systemIdentifier,
+      }).list();
       const base = selectBaseBackups(listing.backups);
       const isNamed = order.backup === null || base.some(({ id }) => id === order.backup);
       if (base.length > 0 && isNamed) found.push(systemIdentifier);
@@ -108,7 +111,7 @@ export class SourceArchive {
 
   private constructor(systemIdentifier: string, options: SourceArchiveOptions) {
     const { directory, spoolDirectory, log } = options;
-    this.catalogue = catalogueOf(systemIdentifier, options);
+    this.catalogue = BackupCatalogue.view({ volume: directory, systemIdentifier });
     this.#spoolDirectory = spoolDirectory;
     this.#store = new ArchiveStore({
       volume: directory,
@@ -153,14 +156,11 @@ export class SourceArchive {
     options: Omit<RecoverySourceOptions, 'store' | 'fetchFromPeer'>,
   ): Promise<RecoverySource> {
     const fetchFromPeer = async (): Promise<'absent'> => await Promise.resolve('absent');
-    return await openRecoverySource({ ...options, store: this.#readable, fetchFromPeer });
-  }
-
-  get #readable(): WalRestorerOptions['store'] {
-    return {
+    const store: WalRestorerOptions['store'] = {
       has: (file) => this.#store.has(file),
       get: async (file, path) => await this.fetchForRestore(file, path),
     };
+    return await openRecoverySource({ ...options, store, fetchFromPeer });
   }
 
   async #readHistories(): Promise<void> {
@@ -174,11 +174,6 @@ export class SourceArchive {
     }
   }
 }
-
-const catalogueOf = (
-  systemIdentifier: string,
-  { directory }: SourceArchiveOptions,
-): BackupCatalogue => BackupCatalogue.view({ volume: directory, systemIdentifier });
 
 const NO_ARCHIVE_MESSAGE =
   'the volume contains no archive. Docker creates an empty volume if no volume with that name exists on the node. ' +

@@ -5,7 +5,7 @@
  */
 import { segmentNumberAtLsn, segmentStartLsn } from '../../core/backups/archive/wal-files';
 import { type Lsn } from '../../core/postgres/lsn';
-import { hasReached, positionAt, type WalSource } from '../../core/postgres/position';
+import { hasReached, positionAt } from '../../core/postgres/position';
 import { type ReplayRange } from '../../core/backups/restore/replay-range';
 import { type RestoreTarget } from '../../core/model/types/restore';
 import {
@@ -109,42 +109,25 @@ export async function findUncommittedDestructiveOperation(
   stop: RecoveryStopPoint,
 ): Promise<UncommittedDestructiveOperation | null> {
   let marks: readonly WalEvent[] = [];
-  let found: Omit<UncommittedDestructiveOperation, 'commits'> | null = null;
+  let operation: string | null = null;
+  let safe = stop;
   const last = segmentNumberAtLsn(stop.lsn, recoveryPath.segmentBytes);
   for (let to = last; to >= 0 && to > last - MAX_LOOKBACK_SEGMENTS; to -= BATCH_SEGMENTS) {
     const from = Math.max(0, to - BATCH_SEGMENTS + 1);
     const more = await records.readEvents(recoveryPath, { from, to }, RELEVANT_RESOURCE_MANAGERS);
     marks = [...more, ...marks];
-    for (;;) {
-      const verdict = checkRecoveryStopPoint(marks, stopBefore(found, stop) ?? stop);
-      if (verdict.kind === 'half done') {
-        // Keep searching, because the earlier stopping point may fall inside another destructive
-        // operation.
-        found = verdict;
-        continue;
-      }
-      if (verdict.kind === 'whole' || more.length === 0) return withCommits(found, marks, stop);
-      break;
+    let verdict = checkRecoveryStopPoint(marks, safe);
+    // Keep searching, because the earlier stopping point may fall inside another destructive
+    // operation.
+    while (verdict.kind === 'half done') {
+      ({ operation } = verdict);
+      safe = { timeline: stop.timeline, lsn: verdict.beforeLsn, isIncluded: false };
+      verdict = checkRecoveryStopPoint(marks, safe);
     }
+    if (verdict.kind === 'whole' || more.length === 0) break;
   }
-  return withCommits(found, marks, stop);
-}
-
-const stopBefore = (
-  found: Omit<UncommittedDestructiveOperation, 'commits'> | null,
-  { timeline }: WalSource,
-): RecoveryStopPoint | null =>
-  found === null ? null : { timeline, lsn: found.beforeLsn, isIncluded: false };
-
-function withCommits(
-  found: Omit<UncommittedDestructiveOperation, 'commits'> | null,
-  marks: readonly WalEvent[],
-  stop: RecoveryStopPoint,
-): UncommittedDestructiveOperation | null {
-  const from = stopBefore(found, stop);
-  if (found === null || from === null) return null;
-  const { operation, beforeLsn } = found;
-  return { operation, beforeLsn, commits: countCommitsBetween(marks, from, stop) };
+  if (operation === null) return null;
+  return { operation, beforeLsn: safe.lsn, commits: countCommitsBetween(marks, safe, stop) };
 }
 
 /**

@@ -27,11 +27,13 @@ import {
 } from '../../core/backups/restore/wal-events';
 import { eraseLaterWal } from '../archive/recovery-source';
 
-export interface WalRecordReaderOptions {
-  /** Extracts an archived file to `path`. Returns false if no archive has it. */
-  readonly fetchFile: (file: WalFile, path: string) => Promise<boolean>;
-  /** A scratch directory, removed by `close`. */
-  readonly directory: string;
+interface WalReaderOptions {
+  readonly archive: {
+    /** Extracts an archived file to `path`. Returns false if no archive has it. */
+    fetchForRestore(file: WalFile, path: string): Promise<boolean>;
+  };
+  /** The directory in which the reader creates its private subdirectory. */
+  readonly scratch: string;
   readonly binDirectory: string;
 }
 
@@ -57,20 +59,10 @@ const ABSENT = 'absent';
 
 /** Runs `work` with a WAL reader, and deletes the fetched segments afterwards. */
 export async function withWalReader<T>(
-  from: {
-    readonly archive: { readonly fetchForRestore: WalRecordReaderOptions['fetchFile'] };
-    /** The directory in which the reader creates its private subdirectory. */
-    readonly scratch: string;
-    readonly binDirectory: string;
-  },
-  work: (records: WalRecordReader) => Promise<T>,
+  options: WalReaderOptions,
+  work: (records: WalReader) => Promise<T>,
 ): Promise<T> {
-  const { archive, scratch, binDirectory } = from;
-  const records = new WalRecordReader({
-    fetchFile: async (file, path) => await archive.fetchForRestore(file, path),
-    directory: join(scratch, `wal-${randomUUID()}`),
-    binDirectory,
-  });
+  const records = new WalRecordReader(options);
   try {
     return await work(records);
   } finally {
@@ -78,13 +70,15 @@ export async function withWalReader<T>(
   }
 }
 
-export class WalRecordReader {
-  readonly #options: WalRecordReaderOptions;
+class WalRecordReader {
+  readonly #options: WalReaderOptions;
+  readonly #directory: string;
   /** The timeline and length of each cached segment number, least recently used first. */
   readonly #cached = new Map<number, string>();
 
-  constructor(options: WalRecordReaderOptions) {
+  constructor(options: WalReaderOptions) {
     this.#options = options;
+    this.#directory = join(options.scratch, `wal-${randomUUID()}`);
   }
 
   /**
@@ -97,7 +91,8 @@ export class WalRecordReader {
     managers: readonly WalResourceManager[],
   ): Promise<readonly WalEvent[]> {
     const marks: WalEvent[] = [];
-    const first = firstSegmentAfterGap(recoveryPath, { from, to });
+    let first = to + 1;
+    while (first > from && rangeOf(recoveryPath, first - 1) !== undefined) first -= 1;
     if (first > to) return marks;
     const endLsn = segmentEndLsn(to, recoveryPath.segmentBytes);
     const options = [
@@ -160,7 +155,7 @@ export class WalRecordReader {
   }
 
   async close(): Promise<void> {
-    await rm(this.#options.directory, { recursive: true, force: true });
+    await rm(this.#directory, { recursive: true, force: true });
     this.#cached.clear();
   }
 
@@ -170,11 +165,11 @@ export class WalRecordReader {
     options: readonly string[],
     onLine: (line: string) => void,
   ): Promise<void> {
-    const { directory, binDirectory } = this.#options;
+    const { binDirectory } = this.#options;
     for (let number = from; number <= to + 1; number += 1) {
       await this.#cacheSegment(recoveryPath, number);
     }
-    const where = [`--path=${directory}`, `--timeline=${TIMELINE}`, `--start=${startLsn}`];
+    const where = [`--path=${this.#directory}`, `--timeline=${TIMELINE}`, `--start=${startLsn}`];
     await runPgWaldump([...where, ...options], { binDirectory }, onLine);
   }
 
@@ -191,11 +186,11 @@ export class WalRecordReader {
     if (!isCached) {
       const path = this.#pathOf(number, segmentBytes);
       const segment = formatSegmentName({ timeline, number }, segmentBytes);
-      await mkdir(this.#options.directory, { recursive: true, mode: 0o700 });
+      await mkdir(this.#directory, { recursive: true, mode: 0o700 });
       const isFetched =
         timeline > 0 &&
         bytesInReplayRange(wal, number) > 0 &&
-        (await this.#options.fetchFile({ kind: 'segment', timeline, segment }, path));
+        (await this.#options.archive.fetchForRestore({ kind: 'segment', timeline, segment }, path));
       await (isFetched ? eraseLaterWal(path, wal, number) : writeEmptySegment(path, segmentBytes));
       if (!isFetched) key = ABSENT;
     }
@@ -207,7 +202,7 @@ export class WalRecordReader {
   }
 
   #pathOf = (number: number, segmentBytes: number): string =>
-    join(this.#options.directory, formatSegmentName({ timeline: TIMELINE, number }, segmentBytes));
+    join(this.#directory, formatSegmentName({ timeline: TIMELINE, number }, segmentBytes));
 }
 
 /** pg_waldump waits five seconds for a missing file, and takes the segment size from any file. */
@@ -220,13 +215,3 @@ async function writeEmptySegment(path: string, segmentBytes: number): Promise<vo
 
 const rangeOf = ({ segments }: ReplayRange, number: number): SegmentRange | undefined =>
   segments.find(({ from, to }) => from <= number && number <= to);
-
-/** The first segment number after the last gap in the range. */
-function firstSegmentAfterGap(
-  recoveryPath: ReplayRange,
-  { from, to }: { readonly from: number; readonly to: number },
-): number {
-  let first = to + 1;
-  while (first > from && rangeOf(recoveryPath, first - 1) !== undefined) first -= 1;
-  return first;
-}
