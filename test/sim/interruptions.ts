@@ -1,10 +1,7 @@
 /** L6: an operation that one transient fault interrupts finishes without a user's help. */
 import { specRecordName } from '../../src/core/base/names';
 import { type Rollout } from '../../src/core/model/state';
-import {
-  recordRecloneRequest,
-  recordRestartRequest,
-} from '../../src/core/reconcile/transitions/maintenance';
+import { recordRecloneRequest } from '../../src/core/reconcile/transitions/maintenance';
 import { missing } from './checkers/recovery';
 import { FAULTS, SYNCHRONOUS } from './faults';
 import { Random } from './kernel/random';
@@ -35,9 +32,10 @@ const FAULT_NAMES = [
 ];
 
 const restart = (world: World, options: { readonly rollout?: Rollout }): void =>
-  world.changeState((state) =>
-    recordRestartRequest(state, { id: 'r', servers: ['pg2', 'pg1'], ...options }),
-  );
+  world.changeState((state) => ({
+    ...state,
+    restart: { id: 'r', servers: ['pg2', 'pg1'], ...options },
+  }));
 
 const OPERATIONS: Readonly<Record<string, (world: World) => void>> = {
   'declare pg2': (world) => world.changeSpec((spec) => ({ ...spec, primary: 'pg2' })),

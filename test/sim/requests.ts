@@ -7,7 +7,6 @@ import {
   markServerFenced,
   markServerUnfenced,
   recordRecloneRequest,
-  recordRestartRequest,
   setPromotionRequest,
 } from '../../src/core/reconcile/transitions/maintenance';
 import { Random } from './kernel/random';
@@ -41,7 +40,7 @@ const OPERATIONS: Readonly<Record<string, (world: World) => void>> = {
     ),
   'reclone pg2': (world) => reclone(world, 'pg2'),
   'restart pg2': (world) =>
-    world.changeState((state) => recordRestartRequest(state, { id: 'r', servers: ['pg2'] })),
+    world.changeState((state) => ({ ...state, restart: { id: 'r', servers: ['pg2'] } })),
 };
 
 async function hasSwitchedOver(world: World): Promise<boolean> {

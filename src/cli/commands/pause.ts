@@ -1,5 +1,4 @@
 /** `pgswarm pause` and `resume`: suspend and resume the operator's actions on a cluster. */
-import { setClusterPause } from '../../core/reconcile/transitions/maintenance';
 import { readSpec } from '../cluster';
 import { type CliPorts } from '../ports';
 import { formatAge } from '../text/quantity-text';
@@ -15,7 +14,7 @@ export async function runPause(ports: CliPorts, cluster: string): Promise<void> 
     operation: { kind: 'pause' },
     grant: (state) =>
       state.paused === null
-        ? setClusterPause(state, { since: ports.now().toISOString(), by })
+        ? { ...state, paused: { since: ports.now().toISOString(), by } }
         : state,
   });
   if (before.paused === null) {
@@ -34,7 +33,7 @@ export async function runResume(ports: CliPorts, cluster: string): Promise<void>
   const { before } = await submitRequest(ports, cluster, {
     verb: 'resume',
     message: `${ports.user} resumed the cluster`,
-    grant: (state) => (state.paused === null ? state : setClusterPause(state, null)),
+    grant: (state) => (state.paused === null ? state : { ...state, paused: null }),
   });
   output.print(
     before.paused === null

@@ -4,10 +4,7 @@ import { hasRestartCompleted } from '../../core/reconcile/request-outcome';
 import { type ClusterView } from '../../core/model/situation';
 import { type Spec } from '../../core/model/spec/spec';
 import { type ClusterState, type RollingRestart, type Rollout } from '../../core/model/state';
-import {
-  permitSwitchover,
-  recordRestartRequest,
-} from '../../core/reconcile/transitions/maintenance';
+import { permitSwitchover } from '../../core/reconcile/transitions/maintenance';
 import { isSwitchoverDeclared } from '../../core/availability/membership/succession';
 import { promotableStandbys } from '../../core/availability/restarts/rollout';
 import { describeSwitchoverLoss } from '../../core/availability/restarts/unreplicated';
@@ -56,10 +53,10 @@ export async function run(
         throw createCommandError('Fenced', 'Cannot restart PostgreSQL: all servers are fenced.');
       }
       const idle = cancelSuperseded(state, 'restart', 'a newer restart request replaced it');
-      if (options.switchover !== true) return recordRestartRequest(idle, { id, servers });
+      if (options.switchover !== true) return { ...idle, restart: { id, servers } };
       const rollout = buildRollout(ports, state, servers);
       const permitted = servers.includes(state.primary ?? '') ? permitSwitchover(idle) : idle;
-      return recordRestartRequest(permitted, { id, servers, rollout });
+      return { ...permitted, restart: { id, servers, rollout } };
     },
   });
   const servers = after.restart?.servers ?? [];

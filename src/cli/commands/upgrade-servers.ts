@@ -20,10 +20,6 @@ import { assertImagePostgresVersion } from '../image-version';
 import { submitRequest } from '../submit-request';
 import { createGracePeriodFilter, findBlockingCondition, waitForOperation } from '../wait';
 import { getWantedImage, hasWantedImage } from '../../core/swarm/services/collation-change';
-import {
-  acceptCollationChange,
-  setClusterImage,
-} from '../../core/reconcile/transitions/maintenance';
 
 export interface UpgradeServersOptions {
   /** The image to upgrade to. Defaults to the operator's image. */
@@ -76,7 +72,7 @@ export async function run(
     verb: 'upgrade',
     message: `${ports.user} requested a server upgrade from ${before || 'an unknown image'} to ${image}`,
     operation: { kind: 'update' },
-    grant: (state) => (state.image === image ? state : setClusterImage(state, image)),
+    grant: (state) => (state.image === image ? state : { ...state, image }),
   });
   output.note(`Upgrading the servers to ${image}, one at a time, with the primary last.`);
   const reached = await waitUntilDone(ports, cluster, image, options.wait);
@@ -104,7 +100,7 @@ async function acceptChange(
   await submitRequest(ports, cluster, {
     verb: 'upgrade',
     message: `${ports.user} accepted that ${image} can change collation versions`,
-    grant: (state) => acceptCollationChange(state, image),
+    grant: (state) => ({ ...state, collationChangeImage: image }),
   });
   ports.output.print(
     `The update to ${image} continues. When the primary runs it, rebuild the indexes with the SQL from: pgswarm status ${cluster}`,

@@ -111,6 +111,12 @@ export interface DesiredServiceSpec {
   readonly EndpointSpec: Readonly<Record<string, unknown>>;
 }
 
+export const buildUpdateStep = (
+  service: DesiredService,
+  { id, version }: { readonly id: string; readonly version: number },
+  differences: readonly string[],
+): SwarmStep => ({ kind: 'update-service', service, id, version, differences });
+
 /** A one-line description of a step, used in plans, events and logs. */
 export function describeStep(step: ReconcileStep): string {
   switch (step.kind) {

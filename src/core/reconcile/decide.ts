@@ -45,28 +45,22 @@ export function decide(situation: ClusterSnapshot): Decision {
 
 /** Returns the decision to create the state record of a new cluster. */
 function registerCluster(situation: ClusterSnapshot): Decision {
-  const { record, newUid, leaderEpoch } = situation;
-  const { image } = situation;
-  const first = {
-    ...adoptDefaultDurability(createInitialClusterState(record.spec.cluster, newUid, leaderEpoch)),
-    image,
-  };
-  const view = buildClusterView(situation, first);
-  const because = `cluster ${view.spec.cluster} is new and has no state record yet`;
+  const { record, newUid, leaderEpoch, image } = situation;
+  const { cluster } = record.spec;
+  const initial = createInitialClusterState(cluster, newUid, leaderEpoch);
+  const first = { ...adoptDefaultDurability(initial), image };
+  const because = `cluster ${cluster} is new and has no state record yet`;
   if (situation.record.deletion !== null) {
-    return { rule: 'delete-records', because, steps: removeRecordsSteps(view), findings: [] };
+    const steps = [{ kind: 'forget', cluster }] as const;
+    return { rule: 'delete-records', because, steps, findings: [] };
   }
   const { source } = record;
   const by = source.kind === 'git' ? ` (${describeCommit(source.commit)})` : '';
   const event = { at: situation.now, rule: 'declare', message: `the cluster was declared${by}` };
   const next = appendClusterEvent(first, event);
-  const summary = `register the cluster ${view.spec.cluster}`;
+  const summary = `register the cluster ${cluster}`;
   return { rule: 'declare', because, steps: [{ kind: 'record', next, summary }], findings: [] };
 }
-
-const removeRecordsSteps = (view: ClusterView): readonly ReconcileStep[] => [
-  { kind: 'forget', cluster: view.spec.cluster },
-];
 
 function decideOn(view: ClusterView): Decision {
   const { paused } = view.state;

@@ -10,13 +10,13 @@ import {
   findOffSiteStore,
   type OffSiteProblem,
 } from '../../backups/off-site/status';
-import { formatDuration } from '../../base/quantities';
 import { type ClusterView } from '../../model/situation';
 import { clearArchivePause } from '../transitions/maintenance';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 import { type Reason } from '../../base/reasons';
 import { pluralize } from '../../base/plural';
 import { type FailedCondition } from '../../model/condition-result';
+import { formatRoundedDuration } from '../../model/evidence';
 
 /**
  * How long archiving must keep failing before the failure is reported. Brief failures are ignored
@@ -54,7 +54,7 @@ export const archiveRules: readonly Rule[] = [
       failing
         .map(
           ({ server, failure, waiting }) =>
-            `WAL archiving on ${server} has been failing for ${duration(failure.forMs)} (${describeWaitingFiles(waiting)}): ${failure.message}`,
+            `WAL archiving on ${server} has been failing for ${formatRoundedDuration(failure.forMs)} (${describeWaitingFiles(waiting)}): ${failure.message}`,
         )
         .join('; '),
     condition: ([first]) => notArchived(first?.failure.reason ?? 'ArchiveFailing'),
@@ -64,11 +64,11 @@ export const archiveRules: readonly Rule[] = [
     about: 'Resumes WAL archiving when a pause expires.',
     when: (view) => nonEmpty(expiredPauses(view)),
     because: (servers) => `the archiving pause on ${servers.join(', ')} has expired`,
-    steps: (servers, view) =>
-      buildStateUpdateSteps(clearArchivePause(view.state, servers), {
-        summary: `resume archiving on ${servers.join(', ')}`,
-        message: `archiving resumed on ${servers.join(', ')} because the pause expired`,
-      }),
+    update: (servers, view) => ({
+      next: clearArchivePause(view.state, servers),
+      summary: `resume archiving on ${servers.join(', ')}`,
+      message: `archiving resumed on ${servers.join(', ')} because the pause expired`,
+    }),
   }),
   rule<readonly PausedArchive[]>({
     id: 'archive-paused',
@@ -82,7 +82,7 @@ export const archiveRules: readonly Rule[] = [
       paused
         .map(({ server, leftMs }) => {
           const by = state.archivePauses[server]?.by;
-          return `archiving on ${server} was paused${by === undefined ? '' : ` by ${by}`} and will resume in ${duration(leftMs)}`;
+          return `archiving on ${server} was paused${by === undefined ? '' : ` by ${by}`} and will resume in ${formatRoundedDuration(leftMs)}`;
         })
         .concat(`to resume now, run: pgswarm archive resume ${spec.cluster}`)
         .join('; '),
@@ -110,16 +110,13 @@ export const archiveRules: readonly Rule[] = [
         ? null
         : updateKnownDamage(view, findOffSiteStore(view)),
     because: ({ unchecked }) => unchecked ?? 'the uploader has checked the off-site objects',
-    steps: (offSiteDamage, { state }) =>
-      buildStateUpdateSteps(
-        { ...state, offSiteDamage },
-        {
-          summary: 'record the damaged off-site objects',
-          message:
-            offSiteDamage.unchecked ??
-            `damaged off-site objects without a replacement: ${offSiteDamage.parts.length}`,
-        },
-      ),
+    update: (offSiteDamage, { state }) => ({
+      next: { ...state, offSiteDamage },
+      summary: 'record the damaged off-site objects',
+      message:
+        offSiteDamage.unchecked ??
+        `damaged off-site objects without a replacement: ${offSiteDamage.parts.length}`,
+    }),
   }),
   rule<OffSiteProblem>({
     id: 'off-site-behind',
@@ -144,8 +141,6 @@ function collectFromArchives<Found>(
     ),
   );
 }
-
-const duration = (ms: number): string => formatDuration(Math.round(ms / 1000) * 1000);
 
 const describeWaitingFiles = (count: number): string =>
   pluralize(count, '1 file is waiting', `${count} files are waiting`);

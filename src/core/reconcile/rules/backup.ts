@@ -13,7 +13,7 @@ import {
 } from '../../backups/health';
 import { type ServerView, type ClusterView } from '../../model/situation';
 import { recordBackupResult } from '../transitions/backups';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 import { findOperationBlocker } from '../../availability/operations/active';
 import { hasIncrementalDefect } from '../../backups/incremental-defect';
 import { findAutomaticBackup, isAutomaticBackupOutdated } from '../../backups/automatic';
@@ -33,11 +33,11 @@ export const backupRules: readonly Rule[] = [
       return findOperationBlocker(view, 'backup') === null ? request : null;
     },
     because: (_, view) => `the cluster has no ${describeMissingBackup(view)} backup`,
-    steps: (request, view) =>
-      buildStateUpdateSteps(recordTaskRequest(view.state, request), {
-        summary: `request a ${request.method} backup`,
-        message: `requested a ${request.method} backup, because the cluster has no ${describeMissingBackup(view)} one`,
-      }),
+    update: (request, view) => ({
+      next: recordTaskRequest(view.state, request),
+      summary: `request a ${request.method} backup`,
+      message: `requested a ${request.method} backup, because the cluster has no ${describeMissingBackup(view)} one`,
+    }),
   }),
   ...buildTaskRules({
     ...TASK_KINDS.backup,

@@ -20,8 +20,8 @@ import {
 import { hasServiceDrifted, isContainerBeingReplaced } from '../../swarm/services/drift';
 import { usesSharedStorage } from '../../swarm/storage/shared-storage';
 import { type ClusterState } from '../../model/state';
-import { beginInitialization, recordInitialPrimary } from '../transitions/roles';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { recordInitialPrimary } from '../transitions/roles';
+import { rule, type Rule } from './rule';
 import { describeUnresponsiveServer, isServerStuck } from '../../swarm/servers/unresponsive';
 import {
   getDataPosition,
@@ -39,6 +39,10 @@ import { type FailedCondition } from '../../model/condition-result';
 const notReady = (reason: Reason): FailedCondition => ({ type: 'Ready', reason });
 
 const isNew = ({ state }: ClusterView): boolean => state.systemIdentifier === null;
+
+/** The server that is being initialized for a new cluster. */
+const findFirstPrimary = (view: ClusterView): ServerView | null =>
+  view.servers.find(({ name }) => isNew(view) && name === view.state.initializingServer) ?? null;
 
 /**
  * The data volumes that already hold data when a cluster is created. Determined only after all
@@ -192,16 +196,15 @@ function describeInitialization({ primary, bootstrap }: Spec): {
 }
 
 /** Returns why an import is not making progress. The error of an earlier attempt is ignored. */
-function findImportFailure({ report }: ServerView, { spec }: ClusterView): string | null {
-  if (spec.bootstrap?.import === undefined || report === null || report.busy !== null) return null;
+function findImportFailure(view: ClusterView): string | null {
+  const report = findFirstPrimary(view)?.report;
+  if (view.spec.bootstrap?.import === undefined || report?.busy !== null) return null;
   return report.problem?.message ?? null;
 }
 
 function findRestoreRefusal(view: ClusterView): string | null {
-  const server = view.servers.find(({ name }) => name === view.state.initializingServer);
-  if (!isNew(view) || view.spec.bootstrap?.restore === undefined || server?.report?.busy !== null) {
-    return null;
-  }
+  const server = findFirstPrimary(view);
+  if (view.spec.bootstrap?.restore === undefined || server?.report?.busy !== null) return null;
   const { problem } = server.report;
   // The user may have corrected the image, which the reporting container does not run yet.
   const isOutdated = hasServiceDrifted(server, view) || isContainerBeingReplaced(server, view);
@@ -237,21 +240,17 @@ export const bootstrapRules: readonly Rule[] = [
     id: 'initialised',
     about: 'Starts the first primary in term 1 once its data directory has been initialized.',
     when: (view) => {
-      const server = view.servers.find(({ name }) => name === view.state.initializingServer);
-      return server !== undefined && isNew(view) && getServerVolumeTag(server) !== null
-        ? server
-        : null;
+      const server = findFirstPrimary(view);
+      return server !== null && getServerVolumeTag(server) !== null ? server : null;
     },
     because: ({ name }) => `${name} has been initialized`,
-    steps: (server, view) => {
+    update: (server, view) => {
       const tags = [getServerVolumeTag(server)].filter((tag) => tag !== null);
-      return buildStateUpdateSteps(
-        stateWithFirstPrimary(view, server, { kind: 'initialised', tags }),
-        {
-          summary: `start ${server.name} as primary`,
-          message: firstPrimaryText(server, view),
-        },
-      );
+      return {
+        next: stateWithFirstPrimary(view, server, { kind: 'initialised', tags }),
+        summary: `start ${server.name} as primary`,
+        message: firstPrimaryText(server, view),
+      };
     },
   }),
   rule<ServerView>({
@@ -276,26 +275,23 @@ export const bootstrapRules: readonly Rule[] = [
     },
     because: ({ tags }) =>
       `found existing data for this cluster on ${tags.map(({ server }) => server).join(' and ')}`,
-    steps: ({ tags }, view) => {
+    update: ({ tags }, view) => {
       const { primary } = view.spec;
       const server = view.servers.find(({ name }) => name === primary);
       if (server === undefined) throw new Error(`server ${primary} is not in the spec`);
       const adopted = stateWithFirstPrimary(view, server, { kind: 'adopted', tags });
-      return buildStateUpdateSteps(inheritTermHistory(adopted, view, server), {
+      return {
+        next: inheritTermHistory(adopted, view, server),
         summary: `start ${primary} as primary with its existing data`,
         message: `starting ${primary} as primary with its existing data`,
-      });
+      };
     },
   }),
-  rule<ExistingVolumes>({
+  rule<string>({
     id: 'kept-volumes-refused',
     about:
       'The volumes contain existing data, but the declared primary does not have the newest data.',
-    when: (view) => {
-      const found = findExistingVolumes(view);
-      return found?.obstacle == null ? null : found;
-    },
-    because: ({ obstacle }) => obstacle ?? '',
+    when: (view) => findExistingVolumes(view)?.obstacle ?? null,
     condition: notReady('KeptVolumesRefused'),
   }),
   rule<readonly ServerView[]>({
@@ -306,38 +302,32 @@ export const bootstrapRules: readonly Rule[] = [
       return isNew(view) && findInitializingServer(view) === null && isEmpty ? view.servers : null;
     },
     because: () => 'all data volumes are empty and the cluster was never initialized',
-    steps: (_, view) => {
+    update: (_, view) => {
       const { primary } = view.spec;
       const filling = describeInitialization(view.spec);
-      return buildStateUpdateSteps(beginInitialization(view.state, primary), {
+      return {
+        next: { ...view.state, initializingServer: primary },
         summary: filling.summary,
         message: `${filling.message}: all data volumes are empty`,
-      });
+      };
     },
   }),
   rule<string>({
     id: 'import-failed',
     about: 'The first primary could not import the source, and keeps retrying.',
-    when: (view) => {
-      const server = view.servers.find(({ name }) => name === view.state.initializingServer);
-      return server !== undefined && isNew(view) ? findImportFailure(server, view) : null;
-    },
-    because: (failure) => failure,
+    when: findImportFailure,
     condition: notReady('ImportFailed'),
   }),
   rule<string>({
     id: 'bootstrap-restore-refused',
     about: 'The first primary cannot be restored as the spec declares, and keeps retrying.',
     when: findRestoreRefusal,
-    because: (refusal) => refusal,
     condition: notReady('RestoreRefused'),
   }),
   rule<ServerView>({
     id: 'await-initialise',
     about: 'The first primary is being initialized.',
-    when: (view) =>
-      view.servers.find(({ name }) => isNew(view) && name === view.state.initializingServer) ??
-      null,
+    when: findFirstPrimary,
     because: describeInitializing,
     condition: notReady('Initialising'),
   }),

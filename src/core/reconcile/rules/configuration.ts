@@ -14,11 +14,7 @@ import {
 } from '../../availability/restarts/rollout';
 import { type ServerView, type ClusterView } from '../../model/situation';
 import { type ClusterState, type RollingRestart, type Rollout } from '../../model/state';
-import {
-  clearRollingRestart,
-  fallBackToInPlaceRestart,
-  beginRollout,
-} from '../transitions/maintenance';
+import { fallBackToInPlaceRestart, beginRollout } from '../transitions/maintenance';
 import {
   hasBeenRelieved,
   isSwitchoverRequiredForRestart,
@@ -30,7 +26,7 @@ import {
   hasServiceDrifted,
   isContainerBeingReplaced,
 } from '../../swarm/services/drift';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 import { deferredParameters, pendingRestartParameters } from '../../availability/restarts/pending';
 import { findReplacementBlocker, findUpdateBlocker } from '../../availability/restarts/gate';
 import { findInPlaceReason } from '../../availability/restarts/unreplicated';
@@ -324,11 +320,11 @@ export const configurationRules: readonly Rule[] = [
           (report.restartedFor === state.restart?.id || hasBeenRelieved(state, name)),
       ) ?? null,
     because: ({ name, report }) => `${name}: ${report?.settings?.refused?.message ?? ''}`,
-    steps: ({ name, report }, view) =>
-      buildStateUpdateSteps(clearRollingRestart(view.state), {
-        summary: 'abort the rolling restart',
-        message: `rolling restart aborted because ${name} reverted to its previous settings: ${report?.settings?.refused?.message ?? ''}`,
-      }),
+    update: ({ name, report }, view) => ({
+      next: { ...view.state, restart: null },
+      summary: 'abort the rolling restart',
+      message: `rolling restart aborted because ${name} reverted to its previous settings: ${report?.settings?.refused?.message ?? ''}`,
+    }),
   }),
   rule<readonly Refusal[]>({
     id: 'settings-refused',
@@ -347,13 +343,14 @@ export const configurationRules: readonly Rule[] = [
       return update !== null && mayUpdate(view, update) ? update : null;
     },
     because: ({ name, paths }) => `the service for ${name} needs an update: ${paths.join(', ')}`,
-    steps: ({ name, paths }, view) => {
+    update: ({ name, paths }, view) => {
       const because = `a service update is required (${paths.join(', ')})`;
       const rollout = { because, primary: primaryRestartStrategy(view) };
-      return buildStateUpdateSteps(withRollout(view, { servers: [name], rollout }), {
+      return {
+        next: withRollout(view, { servers: [name], rollout }),
         summary: `prepare to update the primary ${name}`,
         message: `updating the primary ${name} now that the other servers are up to date: ${because}`,
-      });
+      };
     },
   }),
   rule<Update>({
@@ -371,7 +368,6 @@ export const configurationRules: readonly Rule[] = [
     id: 'update-postponed',
     about: "A standby's service differs from the spec but cannot be updated yet.",
     when: describePostponedStandby,
-    because: (text) => text,
     condition: notApplied('UpdatePending'),
   }),
   rule<RestartPlan & { because: string }>({
@@ -380,22 +376,21 @@ export const configurationRules: readonly Rule[] = [
     when: rolloutStart,
     because: ({ because, servers }) =>
       `${joinWithAnd(servers)} must be restarted because ${because}`,
-    steps: ({ servers, primary, because }, view) =>
-      buildStateUpdateSteps(withRollout(view, { servers, rollout: { because, primary } }), {
-        summary: `restart PostgreSQL on ${servers.join(', then ')}, because ${because}`,
-        message: `restarting PostgreSQL on ${servers.join(', then ')}, because ${because}`,
-      }),
+    update: ({ servers, primary, because }, view) => ({
+      next: withRollout(view, { servers, rollout: { because, primary } }),
+      summary: `restart PostgreSQL on ${servers.join(', then ')}, because ${because}`,
+      message: `restarting PostgreSQL on ${servers.join(', then ')}, because ${because}`,
+    }),
   }),
   rule<string>({
     id: 'restart-replanned',
     about: 'Ends a rolling restart that a later edit has outdated, so that it is planned again.',
     when: findOutdatedRollout,
-    because: (because) => because,
-    steps: (because, view) =>
-      buildStateUpdateSteps(clearRollingRestart(view.state), {
-        summary: 'plan the rolling restart again',
-        message: `the rolling restart will be planned again, because ${because}`,
-      }),
+    update: (because, view) => ({
+      next: { ...view.state, restart: null },
+      summary: 'plan the rolling restart again',
+      message: `the rolling restart will be planned again, because ${because}`,
+    }),
   }),
   rule<string>({
     id: 'restart-in-place',
@@ -403,11 +398,11 @@ export const configurationRules: readonly Rule[] = [
       'Restarts the primary in place if no standby can take over, or if a switchover could empty unlogged tables or abandon logical slots.',
     when: findReasonToSkipSwitchover,
     because: (why, { state }) => `${state.primary ?? ''} must be restarted in place because ${why}`,
-    steps: (why, { state }) =>
-      buildStateUpdateSteps(fallBackToInPlaceRestart(state), {
-        summary: `restart ${state.primary ?? ''} in place, because ${why}`,
-        message: `restarting PostgreSQL on ${state.primary ?? ''} in place because ${why}`,
-      }),
+    update: (why, { state }) => ({
+      next: fallBackToInPlaceRestart(state),
+      summary: `restart ${state.primary ?? ''} in place, because ${why}`,
+      message: `restarting PostgreSQL on ${state.primary ?? ''} in place because ${why}`,
+    }),
   }),
   rule<readonly ServerView[]>({
     id: 'restart-pending',

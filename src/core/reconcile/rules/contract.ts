@@ -17,7 +17,7 @@ import { type LeaseContract } from '../../model/protocol';
 import { type ClusterView } from '../../model/situation';
 import { type PromotionRequest } from '../../model/state';
 import { recordLeaseContract } from '../transitions/roles';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 import { formatCount } from '../../base/plural';
 import { clearPromotionForceFlags } from '../transitions/role-changes';
 
@@ -76,11 +76,11 @@ export const leaseContractRules: readonly Rule[] = [
     when: (view) => (isSettled(view) ? findStaleForcedPromotion(view) : null),
     because: ({ to }, { state }) =>
       `${state.primary ?? ''} is still accepting writes, so promoting ${to} requires a normal switchover`,
-    steps: ({ by, to }, view) =>
-      buildStateUpdateSteps(clearPromotionForceFlags(view.state), {
-        summary: `clear the force options from the request to promote ${to}`,
-        message: `${view.state.primary ?? ''} is still accepting writes, so --primary-is-dead and --accept-data-loss were cleared from the request to promote ${to} (submitted by ${by})`,
-      }),
+    update: ({ by, to }, view) => ({
+      next: clearPromotionForceFlags(view.state),
+      summary: `clear the force options from the request to promote ${to}`,
+      message: `${view.state.primary ?? ''} is still accepting writes, so --primary-is-dead and --accept-data-loss were cleared from the request to promote ${to} (submitted by ${by})`,
+    }),
   }),
   rule<{ next: LeaseContract | null }>({
     id: 'contract-narrow',
@@ -91,11 +91,11 @@ export const leaseContractRules: readonly Rule[] = [
       return isSettled(view) && !isSameLeaseContract(next, view.state.contract) ? { next } : null;
     },
     because: ({ next }) => `the failover settings have changed (${describeContract(next)})`,
-    steps: ({ next }, view) =>
-      buildStateUpdateSteps(recordLeaseContract(view.state, next, offerAfterNarrowing(view)), {
-        summary: `update the failover settings (${describeContract(next)})`,
-        message: `failover settings updated (${describeContract(next)})`,
-      }),
+    update: ({ next }, view) => ({
+      next: recordLeaseContract(view.state, next, offerAfterNarrowing(view)),
+      summary: `update the failover settings (${describeContract(next)})`,
+      message: `failover settings updated (${describeContract(next)})`,
+    }),
   }),
   rule<{ next: LeaseContract | null }>({
     id: 'contract-offer',
@@ -109,13 +109,11 @@ export const leaseContractRules: readonly Rule[] = [
     },
     because: ({ next }) => `the failover settings have changed (${describeContract(next)})`,
     // No event is recorded, because the confirmation has one.
-    steps: ({ next }, { state }) => [
-      {
-        kind: 'record',
-        next: recordLeaseContract(state, state.contract, next),
-        summary: `send the failover settings to ${state.primary ?? ''}`,
-      },
-    ],
+    update: ({ next }, { state }) => ({
+      next: recordLeaseContract(state, state.contract, next),
+      summary: `send the failover settings to ${state.primary ?? ''}`,
+      message: null,
+    }),
   }),
   rule<{ next: LeaseContract }>({
     id: 'contract-widen',
@@ -130,10 +128,10 @@ export const leaseContractRules: readonly Rule[] = [
     },
     because: ({ next }, { state }) =>
       `${state.primary ?? ''} has confirmed the failover settings (${describeContract(next)})`,
-    steps: ({ next }, view) =>
-      buildStateUpdateSteps(recordLeaseContract(view.state, next), {
-        summary: `enable automatic failover (${describeContract(next)})`,
-        message: `${view.state.primary ?? ''} confirmed the failover settings (${describeContract(next)})`,
-      }),
+    update: ({ next }, view) => ({
+      next: recordLeaseContract(view.state, next),
+      summary: `enable automatic failover (${describeContract(next)})`,
+      message: `${view.state.primary ?? ''} confirmed the failover settings (${describeContract(next)})`,
+    }),
   }),
 ];

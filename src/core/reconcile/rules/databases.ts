@@ -14,11 +14,12 @@ import {
 } from '../../availability/replication/lost-changes';
 import { type ClusterView } from '../../model/situation';
 import { type ClusterState, type DataLoss } from '../../model/state';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 import { formatNameList } from '../../postgres/contents';
+import { type Reason } from '../../base/reasons';
 
 interface Difference {
-  readonly reason: 'BeingMade' | 'StatementRefused';
+  readonly reason: Reason;
   readonly sentence: string;
 }
 
@@ -44,17 +45,7 @@ function findDifference({ spec, primary }: ClusterView): Difference | null {
     : { reason: 'StatementRefused', sentence: `reconciliation failed on ${name}: ${problem}` };
 }
 
-interface LogicalDifference {
-  readonly reason:
-    | 'BeingMade'
-    | 'StatementRefused'
-    | 'ReplicaIdentityMissing'
-    | 'SubscriptionStandsStill'
-    | 'SubscriptionLacksChanges';
-  readonly sentence: string;
-}
-
-function findLogicalDifference({ spec, state, primary }: ClusterView): LogicalDifference | null {
+function findLogicalDifference({ spec, state, primary }: ClusterView): Difference | null {
   const report = primary?.report ?? null;
   if (report === null || report.postgres.state !== 'primary') return null;
   const { publications = [], subscriptions = [] } = spec;
@@ -71,7 +62,7 @@ function findReplicationProblem(
   server: string,
   { problem, subscriptions, withoutIdentity }: NonNullable<Report['logical']>,
   { losses }: ClusterState,
-): LogicalDifference | null {
+): Difference | null {
   const stalled = subscriptions.flatMap((each) =>
     each.problem === null ? [] : [`subscription ${each.name} is stalled: ${each.problem}`],
   );
@@ -145,10 +136,9 @@ export const databaseRules: readonly Rule[] = [
     id: 'databases-record',
     about: 'Records that a declared database is missing, or is no longer missing.',
     when: describeMissingDatabaseChange,
-    because: (message) => message,
-    steps: (message, view) => {
+    update: (message, view) => {
       const next = { ...view.state, missingDatabases: listMissingDatabases(view) };
-      return buildStateUpdateSteps(next, { summary: 'record the missing databases', message });
+      return { next, summary: 'record the missing databases', message };
     },
   }),
   rule<Difference>({
@@ -158,7 +148,7 @@ export const databaseRules: readonly Rule[] = [
     because: ({ sentence }) => sentence,
     condition: ({ reason }) => ({ type: 'DatabasesReady', reason }),
   }),
-  rule<LogicalDifference>({
+  rule<Difference>({
     id: 'replication-of-tables',
     about:
       'A publication or subscription does not match the spec, or changes are not being replicated.',

@@ -18,7 +18,6 @@ export const diskHealthRules: readonly Rule[] = [
         .filter((part) => part !== null)
         .join('; ');
     },
-    because: (message) => message,
     condition: { type: 'Ready', reason: 'WritesBlocked' },
   }),
   rule<readonly ServerView[]>({

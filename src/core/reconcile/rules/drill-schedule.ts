@@ -6,7 +6,7 @@ import { buildScratchRestoreRequest } from '../../backups/restore/scratch-restor
 import { type ClusterView } from '../../model/situation';
 import { type ScheduleState } from '../../model/state';
 import { chooseTaskServer } from '../task-servers';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 import { findOperationBlocker } from '../../availability/operations/active';
 import { recordTaskRequest } from '../transitions/tasks';
 
@@ -29,14 +29,11 @@ export const drillScheduleRules: readonly Rule[] = [
       return { schedule: { ...wanted, nextDueAt, last: null } };
     },
     because: (followed) => `the restore drill schedule has changed: ${describe(followed)}`,
-    steps: (followed, view) =>
-      buildStateUpdateSteps(
-        { ...view.state, drillSchedule: followed.schedule },
-        {
-          summary: 'update the restore drill schedule',
-          message: `restore drill schedule updated: ${describe(followed)}`,
-        },
-      ),
+    update: (followed, view) => ({
+      next: { ...view.state, drillSchedule: followed.schedule },
+      summary: 'update the restore drill schedule',
+      message: `restore drill schedule updated: ${describe(followed)}`,
+    }),
   }),
   rule<ScheduleState>({
     id: 'drill-due',
@@ -46,13 +43,14 @@ export const drillScheduleRules: readonly Rule[] = [
       const { drillSchedule: followed, scratchRestore } = view.state;
       const dueAt = followed?.nextDueAt ?? null;
       if (followed === null || dueAt === null) return null;
-      if (scratchRestore !== null || Date.parse(dueAt) > Date.parse(view.situation.now))
-        {return null;}
+      if (scratchRestore !== null || Date.parse(dueAt) > Date.parse(view.situation.now)) {
+        return null;
+      }
       if (findOperationBlocker(view, 'drill') !== null) return null;
       return chooseTaskServer(view, { server: serverOf(view) }) === null ? null : followed;
     },
     because: ({ nextDueAt }) => `a restore drill has been due since ${nextDueAt ?? ''}`,
-    steps: (followed, view) => {
+    update: (followed, view) => {
       const { now } = view.situation;
       const { nextDueAt } = followed;
       const isRemote = view.spec.backup.drill?.remote === true;
@@ -63,10 +61,11 @@ export const drillScheduleRules: readonly Rule[] = [
         nextDueAt: nextCronOccurrence(followed, now),
         last: { dueAt: nextDueAt ?? now, at: now },
       };
-      return buildStateUpdateSteps(recordTaskRequest({ ...view.state, drillSchedule }, request), {
+      return {
+        next: recordTaskRequest({ ...view.state, drillSchedule }, request),
         summary: 'request a restore drill',
         message: `requested the restore drill scheduled for ${nextDueAt ?? ''}`,
-      });
+      };
     },
   }),
 ];

@@ -10,7 +10,6 @@ import {
 import { type PrimaryPosition } from '../../model/state';
 import { findSynchronizedSlotsToStore } from '../../availability/replication/subscribers';
 import { type ClusterView } from '../../model/situation';
-import { recordSynchronizedSlots, recordPrimaryPosition } from '../transitions/eligibility';
 import { rule, type Rule } from './rule';
 
 /**
@@ -30,26 +29,23 @@ export const failoverEligibilityRules: readonly Rule[] = [
       confirmed === undefined
         ? "a standby's lag is unknown or exceeds failover.maxLag"
         : 'the standbys have confirmed more WAL',
-    steps: (position, { state, situation }) => [
-      {
-        kind: 'record',
-        next: recordPrimaryPosition(state, position, situation.now),
-        summary: `store the primary's WAL position ${position.lsn}`,
-      },
-    ],
+    update: (position, { state, situation }) => ({
+      next: { ...state, primaryPosition: { term: state.term, ...position, at: situation.now } },
+      summary: `store the primary's WAL position ${position.lsn}`,
+      message: null,
+    }),
   }),
+  // Null means that there are no failover slots.
   rule<{ slots: readonly string[] | null }>({
     id: 'subscriber-standbys-store',
     about:
       'Records the standbys in `synchronized_standby_slots`. A removal is recorded before the setting changes, and an addition is recorded afterwards.',
     when: (view) => (canStore(view) ? findSynchronizedSlotsToStore(view) : null),
     because: () => 'the list of standbys in synchronized_standby_slots has changed',
-    steps: ({ slots }, { state }) => [
-      {
-        kind: 'record',
-        next: recordSynchronizedSlots(state, slots),
-        summary: `record the value of synchronized_standby_slots (${(slots ?? []).join(', ') || 'none'})`,
-      },
-    ],
+    update: ({ slots }, { state }) => ({
+      next: { ...state, subscribersAwait: slots && { term: state.term, slots } },
+      summary: `record the value of synchronized_standby_slots (${(slots ?? []).join(', ') || 'none'})`,
+      message: null,
+    }),
   }),
 ];

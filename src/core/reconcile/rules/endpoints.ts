@@ -5,7 +5,13 @@ import { listEndpointStatuses } from '../../swarm/endpoint/health';
 import { type EndpointKind } from '../../model/types/endpoint';
 import { type ObservedService, type ObservedTask } from '../../model/observation';
 import { type ClusterView } from '../../model/situation';
-import { type DesiredService } from '../../model/steps';
+import {
+  buildUpdateStep,
+  type DesiredEndpoints,
+  type DesiredNetwork,
+  type DesiredSecret,
+  type DesiredService,
+} from '../../model/steps';
 import { resolveNode } from '../../model/node-selection';
 import {
   isPinnedToNode,
@@ -29,22 +35,21 @@ import { type FailedCondition } from '../../model/condition-result';
 const notReady = (reason: Reason): FailedCondition => ({ type: 'EndpointReady', reason });
 
 /** Returns the desired endpoints. There are none until the cluster has been initialized. */
-const endpointsOf = ({
-  desired,
-  state,
-}: ClusterView): NonNullable<ClusterView['desired']>['endpoints'] =>
+const endpointsOf = ({ desired, state }: ClusterView): DesiredEndpoints | null =>
   state.systemIdentifier === null ? null : (desired?.endpoints ?? null);
 
-function missingNetwork(view: ClusterView): true | null {
+function missingNetwork(view: ClusterView): DesiredNetwork | null {
   const endpoints = endpointsOf(view);
   if (endpoints === null || view.swarm === null) return null;
-  return view.swarm.networks.some(({ name }) => name === endpoints.network.name) ? null : true;
+  const { network } = endpoints;
+  return view.swarm.networks.some(({ name }) => name === network.name) ? null : network;
 }
 
-function missingSecret(view: ClusterView): true | null {
+function missingSecret(view: ClusterView): DesiredSecret | null {
   const endpoints = endpointsOf(view);
   if (endpoints === null || view.swarm === null) return null;
-  return view.swarm.secrets.some(({ name }) => name === endpoints.secret.name) ? null : true;
+  const { secret } = endpoints;
+  return view.swarm.secrets.some(({ name }) => name === secret.name) ? null : secret;
 }
 
 const findService = (
@@ -65,9 +70,7 @@ interface Drift {
   readonly cannotDiscoverCluster: boolean;
 }
 
-const drift = (view: ClusterView): Drift | null => drifts(view)[0] ?? null;
-
-export const hasEndpointDrifted = (view: ClusterView): boolean => drift(view) !== null;
+export const hasEndpointDrifted = (view: ClusterView): boolean => drifts(view).length > 0;
 
 /**
  * Whether a running endpoint still uses an old key. Such an endpoint must be updated before the
@@ -208,28 +211,21 @@ export const endpointRules: readonly Rule[] = [
     id: 'endpoint-node-unresolved',
     about: "An endpoint's node selector does not match exactly one node.",
     when: findEndpointNodeProblem,
-    because: (problem) => problem,
     condition: notReady('NodeUnresolved'),
   }),
-  rule<true>({
+  rule<DesiredNetwork>({
     id: 'endpoint-network-create',
     about: 'Creates the application network if it does not exist.',
     when: missingNetwork,
-    because: (_, view) => `the network ${endpointsOf(view)?.network.name ?? ''} does not exist`,
-    steps: (_, view) => {
-      const network = endpointsOf(view)?.network;
-      return network === undefined ? [] : [{ kind: 'create-network', network }];
-    },
+    because: ({ name }) => `the network ${name} does not exist`,
+    steps: (network) => [{ kind: 'create-network', network }],
   }),
-  rule<true>({
+  rule<DesiredSecret>({
     id: 'endpoint-secret-create',
     about: 'Creates the endpoint secret if it does not exist.',
     when: missingSecret,
     because: () => 'the endpoint secret does not exist',
-    steps: (_, view) => {
-      const secret = endpointsOf(view)?.secret;
-      return secret === undefined ? [] : [{ kind: 'create-secret', secret }];
-    },
+    steps: (secret) => [{ kind: 'create-secret', secret }],
   }),
   rule<readonly DesiredService[]>({
     id: 'endpoint-create',
@@ -245,15 +241,7 @@ export const endpointRules: readonly Rule[] = [
     about: 'Updates endpoint services that differ from the spec, one at a time.',
     when: nextUpdate,
     because: ({ desired, paths }) => `${desired.name} differs from the spec: ${paths.join(', ')}`,
-    steps: ({ desired, observed, paths }) => [
-      {
-        kind: 'update-service',
-        service: desired,
-        id: observed.id,
-        version: observed.version,
-        differences: paths,
-      },
-    ],
+    steps: ({ desired, observed, paths }) => [buildUpdateStep(desired, observed, paths)],
   }),
   rule<readonly StoppedEndpoint[]>({
     id: 'endpoint-waits',

@@ -32,7 +32,7 @@ import {
   type ActiveRoleChange,
 } from './promotion';
 import { isSilentOrDown } from '../../availability/restarts/gate';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 import {
   describeUnconfirmedPeers,
   isLeaseExpired,
@@ -200,7 +200,7 @@ export const failoverRules: readonly Rule[] = [
     },
     because: ({ reason }, { state }) =>
       `the primary ${state.primary ?? ''} is unavailable: ${reason}`,
-    steps: ({ evaluation, ...loss }, view) => {
+    update: ({ evaluation, ...loss }, view) => {
       const request = {
         ...loss,
         stopEvidence: fencingEvidence(view, null),
@@ -208,10 +208,11 @@ export const failoverRules: readonly Rule[] = [
         generation: view.generation,
         at: view.situation.now,
       };
-      return buildStateUpdateSteps(beginFailover(view.state, request), {
+return {
+        next: beginFailover(view.state, request),
         summary: 'start a failover and collect the WAL position of every server',
         message: `the primary ${view.state.primary ?? ''} is unavailable: ${loss.reason}; starting a failover`,
-      });
+      };
     },
   }),
   rule<Election & { stopEvidence: string }>({
@@ -231,11 +232,11 @@ export const failoverRules: readonly Rule[] = [
       return stopEvidence === null ? null : { ...found, stopEvidence };
     },
     because: ({ stopEvidence }) => `${stopEvidence}, so the standbys' WAL positions are now final`,
-    steps: ({ change, stopEvidence }, view) =>
-      buildStateUpdateSteps(restartFailoverElection(view.state, change, stopEvidence), {
-        summary: 'collect the final WAL position of every server',
-        message: `${stopEvidence}; collecting the final WAL position of every server`,
-      }),
+    update: ({ change, stopEvidence }, view) => ({
+      next: restartFailoverElection(view.state, change, stopEvidence),
+      summary: 'collect the final WAL position of every server',
+      message: `${stopEvidence}; collecting the final WAL position of every server`,
+    }),
   }),
   rule<Election & { candidate: FailoverCandidate }>({
     id: 'failover-promote',
@@ -249,7 +250,7 @@ export const failoverRules: readonly Rule[] = [
     },
     because: ({ candidate, change }) =>
       `${change.stopEvidence ?? ''}, and ${candidate.server.name} has received WAL up to ${candidate.receivedLsn}`,
-    steps: ({ change, candidate, evaluation }, view) => {
+    update: ({ change, candidate, evaluation }, view) => {
       const { name } = candidate.server;
       const proof = proveLosslessPromotion(view, candidate);
       const named = withNewPrimary(
@@ -271,10 +272,11 @@ export const failoverRules: readonly Rule[] = [
         mayHaveMoreWal: candidate.server.asStandby?.receivedLsn === null,
         at: view.situation.now,
       });
-      return buildStateUpdateSteps(next, {
+      return {
+        next,
         summary: `promote ${name}`,
         message: `${change.stopEvidence ?? ''}; promoting ${name}, which has received WAL up to ${candidate.receivedLsn}${formatMissingSlotsWarning(view, name)}`,
-      });
+      };
     },
   }),
   rule<Election>({
@@ -286,14 +288,15 @@ export const failoverRules: readonly Rule[] = [
       return found !== null && shouldKeepOldPrimary(found, view) ? found : null;
     },
     because: (found, view) => `${found.change.from} ${describeOldPrimary(found, view)}`,
-    steps: (found, view) => {
+    update: (found, view) => {
       const { change, evaluation } = found;
       const because = `${change.from} ${describeOldPrimary(found, view)} (${describeRejections(evaluation) || 'it has the latest data'})`;
       const why = { because, at: view.situation.now };
-      return buildStateUpdateSteps(abortFailover(view.state, change, why), {
+      return {
+        next: abortFailover(view.state, change, why),
         summary: `abort the failover and keep ${change.from} as primary`,
         message: because,
-      });
+      };
     },
   }),
   rule<Election>({

@@ -19,8 +19,7 @@ import { describeMissingFile, findMissingFile } from '../../swarm/services/image
 import { type ClusterView } from '../../model/situation';
 import { type DesiredService } from '../../model/steps';
 import { isSettingsCheckFor, listSettingsChecks } from '../../swarm/services/settings-checks';
-
-const nonEmpty = <T>(list: readonly T[]): readonly T[] | null => (list.length === 0 ? null : list);
+import { nonEmpty } from '../../base/objects';
 
 const describeImageFix = ({ spec }: ClusterView): string =>
   `Set spec.image to an image that has it${spec.image === null ? `, or install the operators with one and run: pgswarm upgrade ${spec.cluster}` : ''}`;

@@ -5,8 +5,7 @@
  */
 import { isInUpdateWindow, isSameImage, getRunningImage } from '../../swarm/services/image';
 import { type ClusterView } from '../../model/situation';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
-import { setClusterImage } from '../transitions/maintenance';
+import { rule, type Rule } from './rule';
 import { findOperationBlocker } from '../../availability/operations/active';
 
 /**
@@ -34,21 +33,21 @@ export const imageRules: readonly Rule[] = [
     about: "Records the servers' current image, so that upgrading the operator does not change it.",
     when: unrecordedImage,
     because: (image) => `the servers' current image ${image} has not been recorded yet`,
-    steps: (image, view) =>
-      buildStateUpdateSteps(setClusterImage(view.state, image), {
-        summary: `pin the servers to their current image ${image}`,
-        message: `the servers are pinned to ${image}; to upgrade them, run: pgswarm upgrade ${view.spec.cluster}`,
-      }),
+    update: (image, view) => ({
+      next: { ...view.state, image },
+      summary: `pin the servers to their current image ${image}`,
+      message: `the servers are pinned to ${image}; to upgrade them, run: pgswarm upgrade ${view.spec.cluster}`,
+    }),
   }),
   rule<string>({
     id: 'upgrade-window',
     about: "Upgrades the servers to the operator's image during the update window.",
     when: dueImage,
     because: (image) => `the update window is open and image ${image} is available`,
-    steps: (image, view) =>
-      buildStateUpdateSteps(setClusterImage(view.state, image), {
-        summary: `upgrade the servers to ${image}`,
-        message: `upgrading the servers from ${view.state.image ?? ''} to ${image}, one at a time`,
-      }),
+    update: (image, view) => ({
+      next: { ...view.state, image },
+      summary: `upgrade the servers to ${image}`,
+      message: `upgrading the servers from ${view.state.image ?? ''} to ${image}, one at a time`,
+    }),
   }),
 ];

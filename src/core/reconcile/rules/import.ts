@@ -16,7 +16,7 @@ import { type ClusterView } from '../../model/situation';
 import { type ClusterState } from '../../model/state';
 import { recordTaskRequest } from '../transitions/tasks';
 import { dismissEarlierLosses } from '../transitions/losses';
-import { buildStateUpdateSteps, rule, type Rule, type StateUpdate } from './rule';
+import { rule, type Rule } from './rule';
 import { findOperationBlocker } from '../../availability/operations/active';
 import { RECONNECTION_MS } from '../../model/types/backup';
 import { BACKUP_RETRIES, buildBackupRequest } from '../../backups/backup';
@@ -32,12 +32,6 @@ interface Transition {
   /** Set if the rest of the state record changes too. */
   readonly state?: ClusterState;
 }
-
-const record = ({ next, message, state }: Transition, view: ClusterView): readonly StateUpdate[] =>
-  buildStateUpdateSteps(
-    { ...(state ?? view.state), import: next },
-    { summary: 'record the state of the import', message },
-  );
 
 function moveTo(
   view: ClusterView,
@@ -205,7 +199,11 @@ const transitionRule = (
     about,
     when,
     because: ({ message }) => message,
-    steps: record,
+    update: ({ next, message, state }, view) => ({
+      next: { ...(state ?? view.state), import: next },
+      summary: 'record the state of the import',
+      message,
+    }),
   });
 
 const cutoverEndRules: readonly Rule[] = [

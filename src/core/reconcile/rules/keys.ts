@@ -6,9 +6,9 @@
 import { nonEmpty } from '../../base/objects';
 import { type ObservedSecret } from '../../model/observation';
 import { type ClusterView } from '../../model/situation';
-import { recordKeyRotation, completeKeyRotation } from '../transitions/credentials';
+import { recordKeyRotation } from '../transitions/credentials';
 import { hasEndpointDrifted } from './endpoints';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 import {
   isKeyActivationPending,
   describePendingServiceUpdate,
@@ -95,12 +95,12 @@ export const keyRotationRules: readonly Rule[] = [
         ? (view.situation.fingerprints?.next ?? null)
         : null,
     because: () => 'every server has the keys derived from the new root key',
-    steps: (key, view) =>
-      buildStateUpdateSteps(recordKeyRotation(view.state, key, rolesToRotate(view)), {
-        summary: 'switch to the new root key',
-        message:
-          'switched to the new root key and rotated the generated passwords; the previous passwords remain valid',
-      }),
+    update: (key, view) => ({
+      next: recordKeyRotation(view.state, key, rolesToRotate(view)),
+      summary: 'switch to the new root key',
+      message:
+        'switched to the new root key and rotated the generated passwords; the previous passwords remain valid',
+    }),
   }),
   rule<true>({
     id: 'keys-over',
@@ -113,11 +113,11 @@ export const keyRotationRules: readonly Rule[] = [
         ? true
         : null,
     because: () => 'the previous keys have been removed from all servers',
-    steps: (_, { state }) =>
-      buildStateUpdateSteps(completeKeyRotation(state), {
-        summary: 'complete the root key rotation',
-        message: 'root key rotation completed: the previous keys were removed from all servers',
-      }),
+    update: (_, { state }) => ({
+      next: { ...state, key: null },
+      summary: 'complete the root key rotation',
+      message: 'root key rotation completed: the previous keys were removed from all servers',
+    }),
   }),
   rule<readonly ObservedSecret[]>({
     id: 'secrets-remove',

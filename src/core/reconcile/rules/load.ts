@@ -3,7 +3,7 @@ import { FILE_LOAD_EXPIRY_MS, KEPT_DATABASE_PREFIX } from '../../backups/load';
 import { type FileLoad } from '../../model/types/backup';
 import { type ClusterView } from '../../model/situation';
 import { recordDumpLoadResult } from '../transitions/backups';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 import { recordFileLoad, removeFileLoad } from '../transitions/file-loads';
 import { TASK_KINDS } from '../../backups/tasks';
 import { buildTaskRules } from './tasks';
@@ -39,24 +39,22 @@ export const dumpLoadRules: readonly Rule[] = [
     when: ({ state }) => state.fileLoads.find(({ checkedAt }) => checkedAt === undefined) ?? null,
     because: ({ by }) => `${by} is loading a file`,
     // An event for each renewal would displace more important ones.
-    steps: (load, { state, situation }) => [
-      {
-        kind: 'record',
-        next: recordFileLoad(state, { ...load, checkedAt: situation.now }),
-        summary: 'record that the load of a file continues',
-      },
-    ],
+    update: (load, { state, situation }) => ({
+      next: recordFileLoad(state, { ...load, checkedAt: situation.now }),
+      summary: 'record that the load of a file continues',
+      message: null,
+    }),
   }),
   rule<FileLoad>({
     id: 'file-load-expire',
     about: 'Stops waiting for the load of a file if its command no longer renews its entry.',
     when: findAbandonedFileLoad,
     because: ({ by }) => `the command with which ${by} was loading a file has stopped responding`,
-    steps: ({ id, by }, { state }) =>
-      buildStateUpdateSteps(removeFileLoad(state, id), {
-        summary: 'stop waiting for the load of a file',
-        message: `the load of a file by ${by} has ended without a result`,
-      }),
+    update: ({ id, by }, { state }) => ({
+      next: removeFileLoad(state, id),
+      summary: 'stop waiting for the load of a file',
+      message: `the load of a file by ${by} has ended without a result`,
+    }),
   }),
 ];
 

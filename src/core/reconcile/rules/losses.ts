@@ -9,7 +9,7 @@ import { findSubscriptionsAtRisk } from '../../availability/replication/lost-cha
 import { formatSize } from '../../base/quantities';
 import { type ClusterState, type DataLoss } from '../../model/state';
 import { type ServerView, type ClusterView } from '../../model/situation';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 import { recordInterruptions } from '../transitions/interruptions';
 import {
   classifyDivergence,
@@ -66,11 +66,11 @@ export const dataLossRules: readonly Rule[] = [
       return timeline === undefined || !isOfTerm || timeline === state.timeline ? null : timeline;
     },
     because: (timeline, { state }) => `${state.primary ?? ''} is on timeline ${timeline}`,
-    steps: (timeline, view) =>
-      buildStateUpdateSteps(recordTimeline(view.state, timeline), {
-        summary: `record timeline ${timeline}`,
-        message: `the primary for term ${view.state.term} is on timeline ${timeline}`,
-      }),
+    update: (timeline, view) => ({
+      next: recordTimeline(view.state, timeline),
+      summary: `record timeline ${timeline}`,
+      message: `the primary for term ${view.state.term} is on timeline ${timeline}`,
+    }),
   }),
   rule<ServerDivergence>({
     id: 'record-loss',
@@ -79,12 +79,13 @@ export const dataLossRules: readonly Rule[] = [
     when: findUnrecordedDivergence,
     because: ({ server, divergence }) =>
       `${server.name} has reported diverged WAL: ${describeDivergence(divergence)}`,
-    steps: ({ server, divergence }, view) => {
+    update: ({ server, divergence }, view) => {
       const state = withoutBrokenGuarantee(view.state, server, divergence);
-      return buildStateUpdateSteps(measured({ ...view, state }, server, divergence), {
+      return {
+        next: measured({ ...view, state }, server, divergence),
         summary: `record the transactions that existed only on ${server.name}`,
         message: `${describeLossKind(state, divergence)} in term ${divergence.term}: ${describeDivergence(divergence)}; the WAL is saved on ${server.name} in ${divergence.keptIn}`,
-      });
+      };
     },
   }),
   rule<DataLoss>({
@@ -93,11 +94,11 @@ export const dataLossRules: readonly Rule[] = [
       'The old primary has rejoined the cluster and verified that no commits were lost in the failover.',
     when: findDisprovedDataLoss,
     because: ({ server }) => `the primary has every commit from ${server}`,
-    steps: (loss, { state }) =>
-      buildStateUpdateSteps(clearSuspectedDataLoss(state, loss), {
-        summary: `record that no commits from ${loss.server} were lost`,
-        message: `no data lost in term ${loss.term}: the primary has every commit from ${loss.server}`,
-      }),
+    update: (loss, { state }) => ({
+      next: clearSuspectedDataLoss(state, loss),
+      summary: `record that no commits from ${loss.server} were lost`,
+      message: `no data lost in term ${loss.term}: the primary has every commit from ${loss.server}`,
+    }),
   }),
   rule<ServerInterruptions>({
     id: 'note-interruption',
@@ -110,7 +111,7 @@ export const dataLossRules: readonly Rule[] = [
       return null;
     },
     because: ({ server, found }) => `PostgreSQL on ${server} ${found.at(-1)?.message ?? ''}`,
-    steps: ({ server, found }, { state, situation }) => {
+    update: ({ server, found }, { state, situation }) => {
       const { record, now } = situation;
       const base = {
         at: now,
@@ -119,13 +120,9 @@ export const dataLossRules: readonly Rule[] = [
         appliedBy: describeSpecSource(record.source),
       };
       const next = recordInterruptions(state, server, found, base);
-      return [
-        {
-          kind: 'record',
-          summary: `record the unexpected interruption of PostgreSQL on ${server}`,
-          next,
-        },
-      ];
+      // `recordInterruptions` has added the events.
+      const summary = `record the unexpected interruption of PostgreSQL on ${server}`;
+      return { next, summary, message: null };
     },
   }),
 ];

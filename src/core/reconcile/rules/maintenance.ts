@@ -24,7 +24,7 @@ import {
 } from '../../availability/restarts/order';
 import { isContainerBeingReplaced, hasServiceDrifted } from '../../swarm/services/drift';
 import { describeStalledCheckpoint } from '../../postgres/checkpoints';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 import { isReplicatingAsConfigured } from '../../availability/replication/following';
 
 interface CurrentRestart {
@@ -157,11 +157,11 @@ export const maintenanceRules: readonly Rule[] = [
       return found === null || why === null ? null : { ...found, why };
     },
     because: ({ why, others }) => `${why}; ${describeNextServer(others)}`,
-    steps: ({ name, why, others }, view) =>
-      buildStateUpdateSteps(markServerRestarted(view.state, name), {
-        summary: summaryOf(others, view),
-        message: `restart: ${why}; ${describeNextServer(others)}`,
-      }),
+    update: ({ name, why, others }, view) => ({
+      next: markServerRestarted(view.state, name),
+      summary: summaryOf(others, view),
+      message: `restart: ${why}; ${describeNextServer(others)}`,
+    }),
   }),
   rule<CurrentRestart>({
     id: 'restart-waits',
@@ -185,11 +185,11 @@ export const maintenanceRules: readonly Rule[] = [
       return null;
     },
     because: ({ why }) => why,
-    steps: ({ name, why }, view) =>
-      buildStateUpdateSteps(clearRecloneRequest(view.state, name), {
-        summary: `clear the reclone request for ${name}`,
-        message: why,
-      }),
+    update: ({ name, why }, view) => ({
+      next: clearRecloneRequest(view.state, name),
+      summary: `clear the reclone request for ${name}`,
+      message: why,
+    }),
   }),
   rule<PendingReclone>({
     id: 'reclone-waits',

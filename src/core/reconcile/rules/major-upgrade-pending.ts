@@ -22,7 +22,7 @@ import {
   updateMajorUpgrade,
   withdrawMajorUpgrade,
 } from '../transitions/major-upgrade';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 import { chooseLinkedServers, chooseUpgradeMethod } from '../../migration/major-upgrade/linking';
 import { recordTaskRequest } from '../transitions/tasks';
 import { buildScratchRestoreRequest } from '../../backups/restore/scratch-restore';
@@ -66,14 +66,11 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
     about: "Records the major version of the primary's data if it differs from the expected one.",
     when: findUnrecordedVersion,
     because: (version) => `the primary runs PostgreSQL ${version}`,
-    steps: (postgresVersion, { state }) =>
-      buildStateUpdateSteps(
-        { ...withdrawMajorUpgrade(state), postgresVersion },
-        {
-          summary: `record that the data belongs to PostgreSQL ${postgresVersion}`,
-          message: `the cluster's data belongs to PostgreSQL ${postgresVersion}`,
-        },
-      ),
+    update: (postgresVersion, { state }) => ({
+      next: { ...withdrawMajorUpgrade(state), postgresVersion },
+      summary: `record that the data belongs to PostgreSQL ${postgresVersion}`,
+      message: `the cluster's data belongs to PostgreSQL ${postgresVersion}`,
+    }),
   }),
   rule<ClusterState>({
     id: 'record-earlier-upgrades',
@@ -85,22 +82,22 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
       return adoptSystemChanges(view.state, earlier, { at: view.situation.now, isLatest });
     },
     because: () => 'the off-site store records a major upgrade that the state record lacks',
-    steps: (next) =>
-      buildStateUpdateSteps(next, {
-        summary: 'record the earlier major upgrades',
-        message: 'the major upgrades in the off-site store were added to the history',
-      }),
+    update: (next) => ({
+      next,
+      summary: 'record the earlier major upgrades',
+      message: 'the major upgrades in the off-site store were added to the history',
+    }),
   }),
   rule<MajorUpgradeTask>({
     id: 'major-upgrade-withdraw',
     about: 'Cancels a pending major upgrade if the spec no longer declares its version.',
     when: (view) => (findPending(view)?.to === declaredVersion(view) ? null : findPending(view)),
     because: ({ to }) => `the spec no longer declares PostgreSQL ${to}`,
-    steps: ({ to }, { state }) =>
-      buildStateUpdateSteps(withdrawMajorUpgrade(state), {
-        summary: `cancel the upgrade to PostgreSQL ${to}`,
-        message: `the upgrade to PostgreSQL ${to} was cancelled`,
-      }),
+    update: ({ to }, { state }) => ({
+      next: withdrawMajorUpgrade(state),
+      summary: `cancel the upgrade to PostgreSQL ${to}`,
+      message: `the upgrade to PostgreSQL ${to} was cancelled`,
+    }),
   }),
   rule<{ from: number; to: number }>({
     id: 'major-upgrade-declare',
@@ -110,11 +107,11 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
       return view.state.majorUpgrade === null && to > from ? { from, to } : null;
     },
     because: ({ from, to }) => `the spec declares PostgreSQL ${to}, but the data is from ${from}`,
-    steps: ({ from, to }, { state, generation }) =>
-      buildStateUpdateSteps(declareMajorUpgrade(state, { from, to, generation }), {
-        summary: `rehearse the upgrade from PostgreSQL ${from} to ${to} on a restored backup`,
-        message: `an upgrade from PostgreSQL ${from} to ${to} was declared`,
-      }),
+    update: ({ from, to }, { state, generation }) => ({
+      next: declareMajorUpgrade(state, { from, to, generation }),
+      summary: `rehearse the upgrade from PostgreSQL ${from} to ${to} on a restored backup`,
+      message: `an upgrade from PostgreSQL ${from} to ${to} was declared`,
+    }),
     condition: { type: 'UpToDate', reason: 'MajorUpgradeWaiting' },
   }),
   rule<number>({
@@ -131,11 +128,11 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
     about: 'Discards the rehearsal of a pending major upgrade when the spec changes.',
     when: (view) => (findPending(view)?.generation === view.generation ? null : findPending(view)),
     because: () => 'the spec has changed since the rehearsal was requested',
-    steps: ({ to }, { state, generation }) =>
-      buildStateUpdateSteps(repeatUpgradeRehearsal(state, generation), {
-        summary: `rehearse the upgrade to PostgreSQL ${to} again`,
-        message: `the spec has changed, so the upgrade to PostgreSQL ${to} will be rehearsed again`,
-      }),
+    update: ({ to }, { state, generation }) => ({
+      next: repeatUpgradeRehearsal(state, generation),
+      summary: `rehearse the upgrade to PostgreSQL ${to} again`,
+      message: `the spec has changed, so the upgrade to PostgreSQL ${to} will be rehearsed again`,
+    }),
     condition: { type: 'UpToDate', reason: 'MajorUpgradeWaiting' },
   }),
   rule<MajorUpgradeTask>({
@@ -150,13 +147,13 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
       return task !== null && isNeeded && !hasBackup ? task : null;
     },
     because: () => 'the rehearsal of the major upgrade needs a base backup',
-    steps: (_, { state, situation }) =>
-      buildStateUpdateSteps(
-        updateMajorUpgrade(requestUpgradeBackup(state, null, situation.now), {
-          hasRequestedBackup: true,
-        }),
-        { summary: 'request a base backup', message: 'a backup was requested for the rehearsal' },
-      ),
+    update: (_, { state, situation }) => ({
+      next: updateMajorUpgrade(requestUpgradeBackup(state, null, situation.now), {
+        hasRequestedBackup: true,
+      }),
+      summary: 'request a base backup',
+      message: 'a backup was requested for the rehearsal',
+    }),
   }),
   rule<MajorUpgradeTask>({
     id: 'major-upgrade-rehearse',
@@ -166,21 +163,18 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
       return task !== null && task.rehearsal === undefined && hasPhysicalBackup(view) ? task : null;
     },
     because: ({ to }) => `the upgrade to PostgreSQL ${to} has not been rehearsed`,
-    steps: ({ to }, view) =>
-      buildStateUpdateSteps(
-        recordTaskRequest(
-          view.state,
-          buildScratchRestoreRequest({
-            by: 'the major upgrade',
-            at: view.situation.now,
-            upgrade: { to, method: chooseUpgradeMethod(view) },
-          }),
-        ),
-        {
-          summary: 'request the rehearsal',
-          message: `a rehearsal of the upgrade to PostgreSQL ${to} was requested`,
-        },
+    update: ({ to }, view) => ({
+      next: recordTaskRequest(
+        view.state,
+        buildScratchRestoreRequest({
+          by: 'the major upgrade',
+          at: view.situation.now,
+          upgrade: { to, method: chooseUpgradeMethod(view) },
+        }),
       ),
+      summary: 'request the rehearsal',
+      message: `a rehearsal of the upgrade to PostgreSQL ${to} was requested`,
+    }),
   }),
   rule<string>({
     id: 'major-upgrade-refuse',
@@ -190,12 +184,11 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
       if (task?.confirmedBy === undefined) return null;
       return findUpgradeBlocker(view, task)?.because ?? null;
     },
-    because: (blocker) => blocker,
-    steps: (blocker, { state }) =>
-      buildStateUpdateSteps(endUpgradeAttempt(state, blocker), {
-        summary: 'drop the confirmation of the major upgrade',
-        message: `could not begin the major upgrade: ${blocker}`,
-      }),
+    update: (blocker, { state }) => ({
+      next: endUpgradeAttempt(state, blocker),
+      summary: 'drop the confirmation of the major upgrade',
+      message: `could not begin the major upgrade: ${blocker}`,
+    }),
   }),
   rule<{ reason: string; server: string; bootId: string }>({
     id: 'major-upgrade-begin',
@@ -208,18 +201,19 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
       return reason === null ? null : { reason, server: report.server, bootId: report.bootId };
     },
     because: ({ reason }) => `the major upgrade can begin: ${reason}`,
-    steps: ({ reason, ...primary }, view) => {
+    update: ({ reason, ...primary }, view) => {
       const linked = chooseLinkedServers(view);
-      return buildStateUpdateSteps(
-        beginUpgradeAttempt(view.state, {
+      return {
+        next: beginUpgradeAttempt(view.state, {
           ...primary,
           method: chooseUpgradeMethod(view),
           startedAt: view.situation.now,
           ...(linked.length === 0 ? {} : { linked }),
           ...(view.state.majorUpgrade?.confirmedBy === undefined ? { isScheduled: true } : {}),
         }),
-        { summary: 'prepare the major upgrade', message: `the major upgrade began: ${reason}` },
-      );
+        summary: 'prepare the major upgrade',
+        message: `the major upgrade began: ${reason}`,
+      };
     },
   }),
   rule<PendingUpgrade>({

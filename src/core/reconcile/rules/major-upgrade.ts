@@ -18,7 +18,7 @@ import {
   updateMajorUpgrade,
 } from '../transitions/major-upgrade';
 import { truncate } from '../../base/truncate';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 import {
   describeIncompleteUndoCopy,
   isMakingUndoCopies,
@@ -50,16 +50,14 @@ export const majorUpgradeRules: readonly Rule[] = [
       return task === null || failure === null ? null : { ...task, failure: truncate(failure) };
     },
     because: ({ failure }) => failure,
-    steps: ({ phase, failure, from }, { state }) =>
-      buildStateUpdateSteps(
+    update: ({ phase, failure, from }, { state }) => ({
+      next:
         phase === 'preparing'
           ? endUpgradeAttempt(state, failure)
           : updateMajorUpgrade(state, { phase: 'aborting', failure }),
-        {
-          summary: `continue with PostgreSQL ${from}`,
-          message: `the major upgrade was abandoned: ${failure}`,
-        },
-      ),
+      summary: `continue with PostgreSQL ${from}`,
+      message: `the major upgrade was abandoned: ${failure}`,
+    }),
   }),
   rule<StartedTask>({
     id: 'major-upgrade-aborted',
@@ -71,11 +69,11 @@ export const majorUpgradeRules: readonly Rule[] = [
       return isPrimaryWritable(view) || isBroken ? task : null;
     },
     because: () => 'the major upgrade was abandoned',
-    steps: ({ failure = '', from }, { state }) =>
-      buildStateUpdateSteps(endUpgradeAttempt(state, failure), {
-        summary: 'resume normal operation',
-        message: `the cluster continues with PostgreSQL ${from}`,
-      }),
+    update: ({ failure = '', from }, { state }) => ({
+      next: endUpgradeAttempt(state, failure),
+      summary: 'resume normal operation',
+      message: `the cluster continues with PostgreSQL ${from}`,
+    }),
   }),
   rule<StartedTask>({
     id: 'major-upgrade-copied',
@@ -87,14 +85,11 @@ export const majorUpgradeRules: readonly Rule[] = [
         : null;
     },
     because: () => 'the undo copies are complete',
-    steps: ({ attempt }, { state, situation }) =>
-      buildStateUpdateSteps(
-        updateMajorUpgrade(state, { attempt: { ...attempt, copiedAt: situation.now } }),
-        {
-          summary: `run pg_upgrade --check on ${attempt.server}`,
-          message: 'the servers have copied their data for an undo of the major upgrade',
-        },
-      ),
+    update: ({ attempt }, { state, situation }) => ({
+      next: updateMajorUpgrade(state, { attempt: { ...attempt, copiedAt: situation.now } }),
+      summary: `run pg_upgrade --check on ${attempt.server}`,
+      message: 'the servers have copied their data for an undo of the major upgrade',
+    }),
   }),
   rule<StartedTask>({
     id: 'major-upgrade-stop',
@@ -106,17 +101,14 @@ export const majorUpgradeRules: readonly Rule[] = [
       return findUpgradeBlocker(view, task) === null ? task : null;
     },
     because: ({ attempt, to }) => `${attempt.server} can be upgraded to PostgreSQL ${to}`,
-    steps: ({ attempt }, { state, situation }) =>
-      buildStateUpdateSteps(
-        updateMajorUpgrade(state, {
-          phase: 'converting',
-          attempt: { ...attempt, stoppedAt: situation.now },
-        }),
-        {
-          summary: `stop ${attempt.server} and run pg_upgrade --${attempt.method}`,
-          message: `stopping ${attempt.server} to run pg_upgrade --${attempt.method}`,
-        },
-      ),
+    update: ({ attempt }, { state, situation }) => ({
+      next: updateMajorUpgrade(state, {
+        phase: 'converting',
+        attempt: { ...attempt, stoppedAt: situation.now },
+      }),
+      summary: `stop ${attempt.server} and run pg_upgrade --${attempt.method}`,
+      message: `stopping ${attempt.server} to run pg_upgrade --${attempt.method}`,
+    }),
   }),
   rule<StartedTask & Conversion>({
     id: 'major-upgrade-commit',
@@ -134,38 +126,36 @@ export const majorUpgradeRules: readonly Rule[] = [
       return conversion.holders.length > 0 ? { ...task, ...conversion } : null;
     },
     because: ({ attempt }) => `pg_upgrade succeeded on ${attempt.server}`,
-    steps: ({ attempt, to, systemIdentifier, holders, endLsn }, view) =>
-      buildStateUpdateSteps(
-        commitMajorUpgrade(
-          view.state,
-          { systemIdentifier, ...buildNewTermSettings(view, attempt.server) },
-          {
-            systemIdentifier: view.state.systemIdentifier ?? '',
-            holders,
-            end: { timeline: view.state.timeline ?? 1, lsn: endLsn },
-            hasDumps: hasDumpBackup(view),
-          },
-          view.situation.now,
-        ),
+    update: ({ attempt, to, systemIdentifier, holders, endLsn }, view) => ({
+      next: commitMajorUpgrade(
+        view.state,
+        { systemIdentifier, ...buildNewTermSettings(view, attempt.server) },
         {
-          summary: `start PostgreSQL ${to} on ${attempt.server}`,
-          message: `starting PostgreSQL ${to} on ${attempt.server}; the old data is kept on ${holders.join(', ')}`,
+          systemIdentifier: view.state.systemIdentifier ?? '',
+          holders,
+          end: { timeline: view.state.timeline ?? 1, lsn: endLsn },
+          hasDumps: hasDumpBackup(view),
         },
+        view.situation.now,
       ),
+      summary: `start PostgreSQL ${to} on ${attempt.server}`,
+      message: `starting PostgreSQL ${to} on ${attempt.server}; the old data is kept on ${holders.join(', ')}`,
+    }),
   }),
   rule<StartedTask>({
     id: 'major-upgrade-started',
     about: 'Records the downtime and requests a backup once the new version acknowledges commits.',
     when: (view) => findResumed(view, 'starting'),
     because: ({ to }) => `PostgreSQL ${to} is running`,
-    steps: (task, view) => {
+    update: (task, view) => {
       const { state, situation } = view;
       const { result, text } = measureDowntime(task.attempt.stoppedAt, view);
       const next = updateMajorUpgrade(state, { phase: 'upgraded', ...result });
-      return buildStateUpdateSteps(requestUpgradeBackup(next, null, situation.now), {
+      return {
+        next: requestUpgradeBackup(next, null, situation.now),
         summary: 'update extensions and statistics, and take a backup',
         message: `PostgreSQL ${task.to} ${text}`,
-      });
+      };
     },
   }),
   rule<readonly string[]>({
@@ -178,14 +168,14 @@ export const majorUpgradeRules: readonly Rule[] = [
       return finished?.systemIdentifier === view.state.systemIdentifier ? finished.warnings : null;
     },
     because: () => 'the extensions and statistics have been updated',
-    steps: (warnings, { state }) =>
-      buildStateUpdateSteps(updateMajorUpgrade(state, { warnings }), {
-        summary: 'record that the extensions and statistics are up to date',
-        message:
-          warnings.length === 0
-            ? 'the extensions and statistics were updated'
-            : `updating the extensions and statistics ended with warnings: ${warnings.join('; ')}`,
-      }),
+    update: (warnings, { state }) => ({
+      next: updateMajorUpgrade(state, { warnings }),
+      summary: 'record that the extensions and statistics are up to date',
+      message:
+        warnings.length === 0
+          ? 'the extensions and statistics were updated'
+          : `updating the extensions and statistics ended with warnings: ${warnings.join('; ')}`,
+    }),
   }),
   rule<UndoRequest>({
     id: 'major-upgrade-undo-begin',
@@ -195,14 +185,11 @@ export const majorUpgradeRules: readonly Rule[] = [
       return undo === undefined || undo.stoppedAt !== undefined ? null : undo;
     },
     because: ({ by }) => `${by} requested that the major upgrade be undone`,
-    steps: (undo, { state, situation }) =>
-      buildStateUpdateSteps(
-        updateMajorUpgrade(state, { undo: { ...undo, stoppedAt: situation.now } }),
-        {
-          summary: 'stop all servers',
-          message: 'stopping all servers to undo the major upgrade',
-        },
-      ),
+    update: (undo, { state, situation }) => ({
+      next: updateMajorUpgrade(state, { undo: { ...undo, stoppedAt: situation.now } }),
+      summary: 'stop all servers',
+      message: 'stopping all servers to undo the major upgrade',
+    }),
   }),
   rule<StartedTask & { target: ServerView }>({
     id: 'major-upgrade-undo',
@@ -216,18 +203,15 @@ export const majorUpgradeRules: readonly Rule[] = [
       return hasNewVersionStopped(task, view) ? { ...task, target } : null;
     },
     because: ({ target, from }) => `${target.name} has the data of PostgreSQL ${from}`,
-    steps: ({ target: { name }, from, attempt }, view) =>
-      buildStateUpdateSteps(
-        commitUpgradeUndo(
-          view.state,
-          { primary: name, ...buildNewTermSettings(view, name) },
-          { at: view.situation.now, hasDumps: hasDumpBackup(view) },
-        ),
-        {
-          summary: `start PostgreSQL ${from} on ${name}`,
-          message: `starting PostgreSQL ${from} on ${name}; writes since ${attempt.stoppedAt ?? 'the upgrade'} are discarded`,
-        },
+    update: ({ target: { name }, from, attempt }, view) => ({
+      next: commitUpgradeUndo(
+        view.state,
+        { primary: name, ...buildNewTermSettings(view, name) },
+        { at: view.situation.now, hasDumps: hasDumpBackup(view) },
       ),
+      summary: `start PostgreSQL ${from} on ${name}`,
+      message: `starting PostgreSQL ${from} on ${name}; writes since ${attempt.stoppedAt ?? 'the upgrade'} are discarded`,
+    }),
   }),
   rule<StartedTask>({
     id: 'major-upgrade-undo-cancel',
@@ -238,28 +222,29 @@ export const majorUpgradeRules: readonly Rule[] = [
       return chooseUndoTarget(view) === null && !isUndoTargetPending(view) ? task : null;
     },
     because: describeMissingUndoTarget,
-    steps: (task, { state }) =>
-      buildStateUpdateSteps(cancelUpgradeUndo(state), {
-        summary: `continue with PostgreSQL ${task.to}`,
-        message: `could not undo the major upgrade: ${describeMissingUndoTarget(task)}`,
-      }),
+    update: (task, { state }) => ({
+      next: cancelUpgradeUndo(state),
+      summary: `continue with PostgreSQL ${task.to}`,
+      message: `could not undo the major upgrade: ${describeMissingUndoTarget(task)}`,
+    }),
   }),
   rule<StartedTask>({
     id: 'major-upgrade-undone',
     about: 'Completes an undo and requests a backup once the old version accepts writes.',
     when: (view) => findResumed(view, 'reverting'),
     because: ({ from }) => `PostgreSQL ${from} is running`,
-    steps: ({ undo, from }, view) => {
+    update: ({ undo, from }, view) => {
       const { state, situation } = view;
       const { result, text } = measureDowntime(undo?.stoppedAt, view);
       const next = updateMajorUpgrade(
         endUpgradeAttempt(state, `${undo?.by ?? 'a user'} undid it`),
         result,
       );
-      return buildStateUpdateSteps(requestUpgradeBackup(next, null, situation.now), {
+      return {
+        next: requestUpgradeBackup(next, null, situation.now),
         summary: 'rejoin the standbys and take a backup',
         message: `the major upgrade was undone: PostgreSQL ${from} ${text}`,
-      });
+      };
     },
   }),
   rule<StartedTask>({

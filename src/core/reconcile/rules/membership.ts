@@ -16,7 +16,7 @@ import { findOperationBlocker } from '../../availability/operations/active';
 import { type ClusterView, type ServerView } from '../../model/situation';
 import { type ClusterState, type Member } from '../../model/state';
 import { releaseMember } from '../transitions/members';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 import { chooseDurability } from '../../availability/membership/durability';
 import { isInSyncSet } from '../../model/sync-sets';
 
@@ -120,11 +120,11 @@ export const membershipRules: readonly Rule[] = [
     when: (view) =>
       listRemoved(view).find((server) => findReleaseBlocker(server, view) === null) ?? null,
     because: ({ name }) => `${name} was removed from the spec and is no longer needed`,
-    steps: ({ name }, { state }) =>
-      buildStateUpdateSteps(releaseMember(state, name), {
-        summary: `remove ${name} from the cluster`,
-        message: `${name} was removed from the cluster; its volumes are kept`,
-      }),
+    update: ({ name }, { state }) => ({
+      next: releaseMember(state, name),
+      summary: `remove ${name} from the cluster`,
+      message: `${name} was removed from the cluster; its volumes are kept`,
+    }),
   }),
 ];
 
@@ -135,7 +135,6 @@ export const pendingMembershipRules: readonly Rule[] = [
     about:
       "A server's declared node has changed. The server keeps running where its data is until it is recloned.",
     when: (view) => describeEach(view, (server) => describePendingMove(server, view)),
-    because: (text) => text,
     condition: { type: 'UpToDate', reason: 'RecloneRequired' },
   }),
   rule<string>({
@@ -147,7 +146,6 @@ export const pendingMembershipRules: readonly Rule[] = [
           ? `${server.name} will be removed, but ${findReleaseBlocker(server, view) ?? 'the operator has not released it yet'}`
           : null,
       ),
-    because: (text) => text,
     condition: { type: 'UpToDate', reason: 'RemovalPending' },
   }),
   rule<string>({
@@ -159,7 +157,6 @@ export const pendingMembershipRules: readonly Rule[] = [
         view,
         (server) => describePendingPort(server, view) ?? describePendingDelay(server, view),
       ),
-    because: (text) => text,
     condition: { type: 'UpToDate', reason: 'UpdatePending' },
   }),
   rule<ClusterState>({
@@ -168,6 +165,6 @@ export const pendingMembershipRules: readonly Rule[] = [
       'Records the servers, the nodes that hold their data and the durability in force, which must outlast an edit.',
     when: withCurrentMembers,
     because: () => 'the recorded members are out of date',
-    steps: (next) => [{ kind: 'record', next, summary: 'record the members' }],
+    update: (next) => ({ next, summary: 'record the members', message: null }),
   }),
 ];

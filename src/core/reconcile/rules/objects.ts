@@ -4,7 +4,7 @@
  * modify volumes, so a recreated service reuses the existing data.
  */
 import { nonEmpty } from '../../base/objects';
-import { type DesiredService, type ReconcileStep } from '../../model/steps';
+import { buildUpdateStep, type DesiredService, type ReconcileStep } from '../../model/steps';
 import { buildDesiredNetwork, buildNetworkOptions } from '../../swarm/services/desired';
 import { type ObservedNetwork, type ObservedService } from '../../model/observation';
 import {
@@ -249,9 +249,7 @@ export const swarmObjectRules: readonly Rule[] = [
       const missing = desired.secrets.filter(
         ({ name }) => !swarm.secrets.some((secret) => secret.name === name),
       );
-      return missing.length === 0
-        ? null
-        : missing.map((secret) => ({ kind: 'create-secret', secret }));
+      return nonEmpty(missing.map((secret) => ({ kind: 'create-secret', secret })));
     },
     because: (steps) =>
       `${steps.length} of the cluster's secrets ${pluralize(steps.length, 'is', 'are')} missing`,
@@ -306,13 +304,7 @@ export const swarmObjectRules: readonly Rule[] = [
       `the service for ${server.name} differs from the spec: ${paths.join(', ')}`,
     steps: ({ observed, desired, paths }, view) => [
       ...endSettingsCheck(desired, view),
-      {
-        kind: 'update-service',
-        service: desired,
-        id: observed.id,
-        version: observed.version,
-        differences: paths,
-      },
+      buildUpdateStep(desired, observed, paths),
     ],
   }),
   rule<FailedImagePull>({
@@ -324,13 +316,7 @@ export const swarmObjectRules: readonly Rule[] = [
     because: ({ server }) =>
       `${server.nodeName ?? 'the node'} could not pull the image for ${server.name}`,
     steps: ({ observed, desired }) => [
-      {
-        kind: 'update-service',
-        service: desired,
-        id: observed.id,
-        version: observed.version,
-        differences: ['retry the image pull'],
-      },
+      buildUpdateStep(desired, observed, ['retry the image pull']),
     ],
   }),
   rule<ObservedService>({

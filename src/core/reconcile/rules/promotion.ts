@@ -23,7 +23,7 @@ import {
   isSwitchoverDeclared,
 } from '../../availability/membership/succession';
 import { isSilentOrDown } from '../../availability/restarts/gate';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 import { syncStateForNewPrimary } from '../../availability/replication/sync-candidates';
 import { addAffectedSubscriptions } from '../transitions/losses';
 import { isPrimaryNodeDown } from '../../availability/failover/primary-failure';
@@ -180,7 +180,7 @@ export const promotionRules: readonly Rule[] = [
         : { ...found, timeline };
     },
     because: ({ change }) => `${change.to ?? ''} is accepting writes`,
-    steps: (found, view) => {
+    update: (found, view) => {
       const { change, timeline } = found;
       const { state, situation } = view;
       const isAnswered = canAcknowledgeCommits(state, situation.observation.reports);
@@ -203,10 +203,11 @@ export const promotionRules: readonly Rule[] = [
           : [];
       const next = finishRoleChange(addAffectedSubscriptions(state, term, atRisk), change, result);
       const loss = next.lastChange?.loss === 'unknown' ? '; data loss unknown' : '';
-      return buildStateUpdateSteps(next, {
+      return {
+        next,
         summary: `record that ${change.to ?? ''} is the primary`,
         message: `${change.to ?? ''} is now the primary (previously ${change.from})${rest}${loss}`,
-      });
+      };
     },
   }),
   rule<LastRoleChange>({
@@ -221,12 +222,13 @@ export const promotionRules: readonly Rule[] = [
         : null;
     },
     because: ({ to }) => `${to} is acknowledging commits`,
-    steps: (last, view) => {
+    update: (last, view) => {
       const writeGapMs = totalWriteDowntimeMs(last, view);
-      return buildStateUpdateSteps(recordWritesResumed(view.state, writeGapMs), {
+      return {
+        next: recordWritesResumed(view.state, writeGapMs),
         summary: `record that writes have resumed on ${last.to}`,
         message: `${last.to} is acknowledging commits again${downtimeSuffix(writeGapMs)}`,
-      });
+      };
     },
   }),
 ];

@@ -4,7 +4,7 @@ import { type LoginRotations } from '../../postgres/types';
 import { isRecoverySourceMissing } from '../../availability/recovery-files/identity';
 import { recordInheritedLogins } from '../transitions/inherited-passwords';
 import { replacesOriginal } from '../../backups/restore/held-copy';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 
 export const disasterRecoveryRules: readonly Rule[] = [
   rule<true>({
@@ -28,14 +28,11 @@ export const disasterRecoveryRules: readonly Rule[] = [
       'Resumes the subscriptions and scheduled jobs of a restored cluster that replaces its source.',
     when: ({ spec, state }) => (state.isHeldCopy && replacesOriginal(spec) ? true : null),
     because: () => 'the cluster file declares that this copy replaces the original',
-    steps: (_, { state }) =>
-      buildStateUpdateSteps(
-        { ...state, isHeldCopy: false },
-        {
-          summary: 'resume the declared subscriptions and the scheduled jobs',
-          message: 'resuming the declared subscriptions and the scheduled jobs',
-        },
-      ),
+    update: (_, { state }) => ({
+      next: { ...state, isHeldCopy: false },
+      summary: 'resume the declared subscriptions and the scheduled jobs',
+      message: 'resuming the declared subscriptions and the scheduled jobs',
+    }),
   }),
   rule<LoginRotations>({
     id: 'passwords-inherit',
@@ -45,11 +42,11 @@ export const disasterRecoveryRules: readonly Rule[] = [
       return primary.report?.loginsInData ?? null;
     },
     because: () => 'the primary has started with existing database roles',
-    steps: (found, { state }) =>
-      buildStateUpdateSteps(recordInheritedLogins(state, found), {
-        summary: 'record the existing logins',
-        message: 'recorded the password rotation state of the existing database roles',
-      }),
+    update: (found, { state }) => ({
+      next: recordInheritedLogins(state, found),
+      summary: 'record the existing logins',
+      message: 'recorded the password rotation state of the existing database roles',
+    }),
   }),
   rule<LoginRotations>({
     id: 'passwords-catch-up',
@@ -60,13 +57,10 @@ export const disasterRecoveryRules: readonly Rule[] = [
       return Object.keys(later).length === 0 ? null : later;
     },
     because: (later) => `the database has a later password for ${Object.keys(later).join(', ')}`,
-    steps: (later, { state }) =>
-      buildStateUpdateSteps(
-        { ...state, logins: { ...state.logins, ...later } },
-        {
-          summary: 'record the later password rotation',
-          message: `recorded a later password rotation that the database has for ${Object.keys(later).join(', ')}`,
-        },
-      ),
+    update: (later, { state }) => ({
+      next: { ...state, logins: { ...state.logins, ...later } },
+      summary: 'record the later password rotation',
+      message: `recorded a later password rotation that the database has for ${Object.keys(later).join(', ')}`,
+    }),
   }),
 ];

@@ -6,7 +6,7 @@ import { type Operation } from '../../model/types/operations';
 import { listRecordedOperations } from '../../availability/operations/recorded';
 import { type ClusterView } from '../../model/situation';
 import { cancelOperation } from '../transitions/cancellation';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 
 /** Lets a command that is still running time out first, because it reports the obstacle. */
 const WITHDRAWAL_GRACE_MS = 10_000;
@@ -30,10 +30,10 @@ export const requestExpiryRules: readonly Rule[] = [
     about: 'Cancels a requested promotion that has not started within the `--wait` of its command.',
     when: findExpiredRequest,
     because: ({ description }) => `${description} did not start in time`,
-    steps: (operation, { state }) =>
-      buildStateUpdateSteps(cancelOperation(state, operation, BECAUSE), {
-        summary: `cancel ${operation.description}`,
-        message: `${operation.description} was cancelled, because ${BECAUSE}`,
-      }),
+    update: (operation, { state }) => ({
+      next: cancelOperation(state, operation, BECAUSE),
+      summary: `cancel ${operation.description}`,
+      message: `${operation.description} was cancelled, because ${BECAUSE}`,
+    }),
   }),
 ];

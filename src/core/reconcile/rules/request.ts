@@ -8,7 +8,6 @@ import { failoverPriority } from '../../availability/failover/priority';
 import { describeCommit } from '../git/source';
 import { type ServerView, type ClusterView } from '../../model/situation';
 import { type PrimaryOverride, type RoleChange } from '../../model/state';
-import { clearPrimaryOverride } from '../transitions/roles';
 import {
   isInPlaceRestartDue,
   isSwitchoverRequiredForRestart,
@@ -18,7 +17,7 @@ import {
   describeSwitchoverLoss,
   findInPlaceReason,
 } from '../../availability/restarts/unreplicated';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 import { hasSpaceForSwitchover, isDataVolumeFull } from '../../swarm/servers/volume';
 import {
   findSwitchoverBlocker,
@@ -386,11 +385,11 @@ export const switchoverRequestRules: readonly Rule[] = [
         ? `the current primary ${state.primary ?? ''} was removed from the cluster file`
         : `the declared primary changed from ${declared} to ${spec.primary}`;
     },
-    steps: (_, view) =>
-      buildStateUpdateSteps(clearPrimaryOverride(view.state), {
-        summary: 'clear the failover override so that spec.primary applies again',
-        message: `the failover override was cleared, so spec.primary (${view.spec.primary}) applies again`,
-      }),
+    update: (_, view) => ({
+      next: { ...view.state, override: null },
+      summary: 'clear the failover override so that spec.primary applies again',
+      message: `the failover override was cleared, so spec.primary (${view.spec.primary}) applies again`,
+    }),
   }),
   rule<Request>({
     id: 'switchover-begin',
@@ -401,19 +400,16 @@ export const switchoverRequestRules: readonly Rule[] = [
     },
     because: ({ target, reason }, view) =>
       `${target.name} should replace ${view.state.primary ?? 'none'} as primary: ${reason}`,
-    steps: ({ target, obstacle: _, ...why }, view) =>
-      buildStateUpdateSteps(
-        beginSwitchover(view.state, {
-          to: target.name,
-          generation: view.generation,
-          at: view.situation.now,
-          ...why,
-        }),
-        {
-          summary: `run CHECKPOINT on ${view.state.primary ?? ''} while it still accepts writes`,
-          message: `switchover from ${view.state.primary ?? ''} to ${target.name} started: ${why.reason}`,
-        },
-      ),
+    update: ({ target, obstacle: _, ...why }, view) => ({
+      next: beginSwitchover(view.state, {
+        to: target.name,
+        generation: view.generation,
+        at: view.situation.now,
+        ...why,
+      }),
+      summary: `run CHECKPOINT on ${view.state.primary ?? ''} while it still accepts writes`,
+      message: `switchover from ${view.state.primary ?? ''} to ${target.name} started: ${why.reason}`,
+    }),
   }),
   rule<Request & { obstacle: SwitchoverBlocker }>({
     id: 'switchover-refused',

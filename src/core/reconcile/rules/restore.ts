@@ -17,7 +17,7 @@ import {
   rejectRestoreRequest,
 } from '../transitions/restore';
 import { recordVolume } from '../transitions/roles';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 import { hasPersistentDiskFault } from '../../swarm/servers/disk-health';
 import { describeUnresponsiveServer } from '../../swarm/servers/unresponsive';
 import { syncStateForNewPrimary } from '../../availability/replication/sync-candidates';
@@ -26,12 +26,9 @@ import { describeIncompleteImport } from '../../model/import-task';
 import { buildInspectCommand } from '../transitions/inherited-passwords';
 import { type Reason } from '../../base/reasons';
 
-interface ActiveRestore {
+interface RestoreAttempt {
   readonly task: RestoreTask;
   readonly server: ServerView;
-}
-
-interface RestoreAttempt extends ActiveRestore {
   readonly order: InPlaceRestoreRequest;
 }
 
@@ -41,23 +38,25 @@ interface RestoreAttempt extends ActiveRestore {
  */
 const MAX_SILENCE_MS = 15_000;
 
-function activeRestore(view: ClusterView): ActiveRestore | null {
-  const { restore: task } = view.state;
-  const server = view.servers.find(({ name }) => name === task?.server);
+/** Returns the attempt that has been requested (`wanted`), or the one that has begun (`current`). */
+function findAttempt(
+  { state, servers }: ClusterView,
+  slot: 'wanted' | 'current',
+): RestoreAttempt | null {
+  const { restore: task } = state;
   // A restore applies only to the primary for which it was requested.
-  const isOfPrimary = task?.server === view.state.primary;
-  return task === null || server === undefined || !isOfPrimary ? null : { task, server };
+  if (task?.server !== state.primary) return null;
+  const server = servers.find(({ name }) => name === task.server);
+  const order = task[slot];
+  return server === undefined || order === null ? null : { task, server, order };
 }
 
 function findFeasibility(
   view: ClusterView,
 ): (RestoreAttempt & { readonly feasibility: RestoreFeasibility }) | null {
-  const found = activeRestore(view);
-  const order = found?.task.wanted ?? null;
-  const feasibility = found?.server.report?.restoreFeasibility ?? null;
-  return found === null || order === null || feasibility?.id !== order.id
-    ? null
-    : { ...found, order, feasibility };
+  const found = findAttempt(view, 'wanted');
+  const feasibility = found?.server.report?.restoreFeasibility;
+  return found !== null && feasibility?.id === found.order.id ? { ...found, feasibility } : null;
 }
 
 /**
@@ -67,18 +66,15 @@ function attemptWithDecision(
   view: ClusterView,
   decision: RestoreTask['decision'],
 ): RestoreAttempt | null {
-  const found = activeRestore(view);
-  const order = found?.task.current ?? null;
-  return found === null || order === null || found.task.decision !== decision
-    ? null
-    : { ...found, order };
+  const found = findAttempt(view, 'current');
+  return found?.task.decision === decision ? found : null;
 }
 
 /**
  * Whether the server has finished accepting or undoing the restore and no longer reports a separate
  * restored copy.
  */
-const hasAppliedDecision = ({ server: { report } }: ActiveRestore): boolean =>
+const hasAppliedDecision = ({ server: { report } }: RestoreAttempt): boolean =>
   report?.restored === null &&
   report.currentAssignment?.task === (hasNoDataDirectory(report.volume) ? 'wait' : 'primary');
 
@@ -94,14 +90,11 @@ export const restoreRules: readonly Rule[] = [
       return found?.feasibility.isPossible === false ? found : null;
     },
     because: ({ feasibility }) => feasibility.words,
-    steps: ({ feasibility, order }, view) =>
-      buildStateUpdateSteps(
-        rejectRestoreRequest(view.state, order, feasibility.words, view.situation.now),
-        {
-          summary: 'reject the restore request without changing any data',
-          message: `could not restore to ${describeRecoveryTarget(order.target)}: ${feasibility.words}`,
-        },
-      ),
+    update: ({ feasibility, order }, view) => ({
+      next: rejectRestoreRequest(view.state, order, feasibility.words, view.situation.now),
+      summary: 'reject the restore request without changing any data',
+      message: `could not restore to ${describeRecoveryTarget(order.target)}: ${feasibility.words}`,
+    }),
   }),
   rule<RestoreAttempt & { feasibility: RestoreFeasibility }>({
     id: 'restore-begin',
@@ -113,21 +106,17 @@ export const restoreRules: readonly Rule[] = [
       return findOperationBlocker(view, 'restore') === null ? found : null;
     },
     because: ({ feasibility }) => feasibility.words,
-    steps: ({ feasibility, order, server }, view) =>
-      buildStateUpdateSteps(beginRestore(view.state, order, view.situation.now), {
-        summary: `stop PostgreSQL on all servers and restore ${server.name}`,
-        message: `restoring to ${describeRecoveryTarget(order.target)}, requested by ${order.by}: ${feasibility.words}`,
-      }),
+    update: ({ feasibility, order, server }, view) => ({
+      next: beginRestore(view.state, order, view.situation.now),
+      summary: `stop PostgreSQL on all servers and restore ${server.name}`,
+      message: `restoring to ${describeRecoveryTarget(order.target)}, requested by ${order.by}: ${feasibility.words}`,
+    }),
   }),
   rule<RestoreAttempt>({
     id: 'restore-look',
     about:
       'A server is checking whether the requested recovery target can be reached from its archive.',
-    when: (view) => {
-      const found = activeRestore(view);
-      const order = found?.task.wanted ?? null;
-      return found === null || order === null ? null : { ...found, order };
-    },
+    when: (view) => findAttempt(view, 'wanted'),
     because: ({ server, order }, view) =>
       server.report === null
         ? `${describeUnresponsiveServer(server, view)}. An in-place restore runs on the primary${describeLastResort(view)}`
@@ -144,7 +133,7 @@ export const restoreRules: readonly Rule[] = [
       return describeIncompleteImport(view.state, progress) === null ? found : null;
     },
     because: ({ order }) => `the restore to ${describeRecoveryTarget(order.target)} was accepted`,
-    steps: ({ order, server }, view) => {
+    update: ({ order, server }, view) => {
       const contract = initialLeaseContract(view, server.name);
       const sync = syncStateForNewPrimary(view, server.name);
       const tag = getServerVolumeTag(server);
@@ -154,10 +143,11 @@ export const restoreRules: readonly Rule[] = [
         { contract, sync },
         view.situation.now,
       );
-      return buildStateUpdateSteps(next, {
+      return {
+        next,
         summary: `promote ${server.name}`,
         message: `the restore to ${describeRecoveryTarget(order.target)} was accepted; promoting ${server.name}`,
-      });
+      };
     },
   }),
   rule<RestoreAttempt>({
@@ -170,16 +160,13 @@ export const restoreRules: readonly Rule[] = [
       return found !== null && isPrimary && hasAppliedDecision(found) ? found : null;
     },
     because: ({ server }) => `${server.name} is running as primary with the restored data`,
-    steps: ({ order, server }, view) =>
-      buildStateUpdateSteps(
-        endRestore(view.state, 'accepted', describeResult(order), view.situation.now),
-        {
-          summary: 'start the other servers as standbys',
-          message: `${server.name} is running as primary with the restored data; the other servers will rejoin as standbys`,
-        },
-      ),
+    update: ({ order, server }, view) => ({
+      next: endRestore(view.state, 'accepted', describeResult(order), view.situation.now),
+      summary: 'start the other servers as standbys',
+      message: `${server.name} is running as primary with the restored data; the other servers will rejoin as standbys`,
+    }),
   }),
-  rule<ActiveRestore>({
+  rule<RestoreAttempt>({
     id: 'restore-undone',
     about: 'Finishes undoing a restore once the original data is back in place.',
     when: (view) => {
@@ -194,30 +181,23 @@ export const restoreRules: readonly Rule[] = [
       return hasAppliedDecision(found) || isUnableToRevert ? found : null;
     },
     because: describeUndo,
-    steps: ({ server }, view) =>
-      buildStateUpdateSteps(
-        endRestore(view.state, 'undone', 'the restore was undone', view.situation.now),
-        {
-          summary: `restart ${server.name} as primary`,
-          message: `the restore was undone: ${server.name} will use its original data`,
-        },
-      ),
+    update: ({ server }, view) => ({
+      next: endRestore(view.state, 'undone', 'the restore was undone', view.situation.now),
+      summary: `restart ${server.name} as primary`,
+      message: `the restore was undone: ${server.name} will use its original data`,
+    }),
   }),
   rule<RestoreAttempt>({
     id: 'restore-wait',
     about:
       'A restore is running, or is waiting for a user to accept it, undo it or choose a different recovery target.',
-    when: (view) => {
-      const found = activeRestore(view);
-      const order = found?.task.current ?? null;
-      return found === null || order === null ? null : { ...found, order };
-    },
+    when: (view) => findAttempt(view, 'current'),
     because: (found, view) => progressText(found, view),
     condition: (found) => ({ type: 'Ready', reason: reasonOf(found) }),
   }),
 ];
 
-function describeUndo(found: ActiveRestore): string {
+function describeUndo(found: RestoreAttempt): string {
   const { name, report } = found.server;
   if (report === null) {
     return `${name} is not reporting and will revert to its original data when it returns`;

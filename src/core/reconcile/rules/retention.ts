@@ -9,7 +9,7 @@ import {
   RETENTION_DELAY_TEXT,
 } from '../../backups/retention/active-policy';
 import { type ActiveRetention } from '../../model/types/retention';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 
 export const retentionRules: readonly Rule[] = [
   rule<ActiveRetention>({
@@ -35,17 +35,14 @@ export const retentionRules: readonly Rule[] = [
         : { ...active, ...(isUnknown && { isUnknown }), ...(pending && { pending }) };
     },
     because: (retention) => describeChange(retention),
-    steps: (retention, { state }) =>
-      buildStateUpdateSteps(
-        { ...state, retention },
-        {
-          summary:
-            retention.pending === undefined
-              ? 'record the retention policy'
-              : `delay the stricter retention policy for ${RETENTION_DELAY_TEXT}`,
-          message: describeChange(retention),
-        },
-      ),
+    update: (retention, { state }) => ({
+      next: { ...state, retention },
+      summary:
+        retention.pending === undefined
+          ? 'record the retention policy'
+          : `delay the stricter retention policy for ${RETENTION_DELAY_TEXT}`,
+      message: describeChange(retention),
+    }),
   }),
   rule<ActiveRetention>({
     id: 'retention-count',
@@ -56,13 +53,11 @@ export const retentionRules: readonly Rule[] = [
       return pending && { ...retention, pending };
     },
     because: () => 'a stricter retention policy is pending',
-    steps: (retention, { state }) => [
-      {
-        kind: 'record',
-        next: { ...state, retention },
-        summary: 'record the remaining delay of the retention policy',
-      },
-    ],
+    update: (retention, { state }) => ({
+      next: { ...state, retention },
+      summary: 'record the remaining delay of the retention policy',
+      message: null,
+    }),
   }),
 ];
 

@@ -14,12 +14,8 @@ import {
 } from '../../availability/outdated-state/evidence';
 import { type DetectedRollback } from '../../model/types/outdated-state';
 import { type ClusterView, type ServerView } from '../../model/situation';
-import {
-  fastForwardStateRecord,
-  finishRollbackResolution,
-  suspendAfterRollback,
-} from '../transitions/rollback';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { fastForwardStateRecord, cancelPendingWork } from '../transitions/rollback';
+import { rule, type Rule } from './rule';
 import { type ClusterState } from '../../model/state';
 import { recordTaskRequest } from '../transitions/tasks';
 import { buildBackupRequest } from '../../backups/backup';
@@ -70,11 +66,11 @@ export const rollbackRules: readonly Rule[] = [
       return isHeld ? null : detectRollback(view);
     },
     because: ({ evidence }) => evidence,
-    steps: (rollback, { state }) =>
-      buildStateUpdateSteps(suspendAfterRollback(state, rollback), {
-        summary: 'stop all servers',
-        message: `${rollback.evidence}; stopping all servers`,
-      }),
+    update: (rollback, { state }) => ({
+      next: { ...cancelPendingWork(state), rollback },
+      summary: 'stop all servers',
+      message: `${rollback.evidence}; stopping all servers`,
+    }),
     condition: ({ reason }) => ({ type: 'Ready', reason }),
   }),
   rule<ServerView>({
@@ -88,14 +84,11 @@ export const rollbackRules: readonly Rule[] = [
         ? (view.servers.find((server) => getRecordFreshness(server, view) === 'behind') ?? null)
         : null,
     because: ({ name }) => `${name} has seen a later revision of the cluster state`,
-    steps: ({ name, lastReport }, { state }) =>
-      buildStateUpdateSteps(
-        fastForwardStateRecord(state, lastReport?.ledger?.lineage.revision ?? 0),
-        {
-          summary: 'cancel pending requests and verify the replication settings',
-          message: `${name} has seen a later revision of the cluster state; the primary is unchanged, and pending requests were cancelled`,
-        },
-      ),
+    update: ({ name, lastReport }, { state }) => ({
+      next: fastForwardStateRecord(state, lastReport?.ledger?.lineage.revision ?? 0),
+      summary: 'cancel pending requests and verify the replication settings',
+      message: `${name} has seen a later revision of the cluster state; the primary is unchanged, and pending requests were cancelled`,
+    }),
   }),
   rule<number>({
     id: 'rollback-finish',
@@ -108,11 +101,11 @@ export const rollbackRules: readonly Rule[] = [
         ? (primary.asPrimary?.timeline ?? null)
         : null,
     because: (_, { state }) => `${state.primary ?? ''} is accepting writes`,
-    steps: (timeline, view) =>
-      buildStateUpdateSteps(finishRollbackResolution(withNewBackup(view), timeline), {
-        summary: 'start the standbys',
-        message: `${view.state.primary ?? ''} is now the primary, on timeline ${timeline}`,
-      }),
+    update: (timeline, view) => ({
+      next: { ...withNewBackup(view), rollback: null, timeline },
+      summary: 'start the standbys',
+      message: `${view.state.primary ?? ''} is now the primary, on timeline ${timeline}`,
+    }),
   }),
   rule<DetectedRollback>({
     id: 'rollback-await',

@@ -57,25 +57,33 @@ interface Definition<Found> extends RuleProperties {
    * Returns the match that is passed to the other callbacks, or null if the rule does not apply.
    */
   readonly when: (view: ClusterView) => Found | null;
-  readonly because: (found: Found, view: ClusterView) => string;
-  readonly steps?: (found: Found, view: ClusterView) => readonly (ReconcileStep | StateUpdate)[];
+  /** May be omitted if the match is a string, which is then the explanation. */
+  readonly because?: (found: Found, view: ClusterView) => string;
+  /** Changes the state record. */
+  readonly update?: (found: Found, view: ClusterView) => StateUpdate;
+  /** Changes Swarm objects. A rule has either this callback or `update`. */
+  readonly steps?: (found: Found, view: ClusterView) => readonly ReconcileStep[];
   readonly condition?: FailedCondition | ((found: Found) => FailedCondition);
   readonly blocks?: boolean;
 }
 
-export function rule<Found>(definition: Definition<Found>): Rule {
-  const { when, because, steps, condition, blocks = false, ...properties } = definition;
+/** Requires `because` unless the match is a string. */
+type Explained<Found> = [Found] extends [string] ? unknown : { readonly because: unknown };
+
+export function rule<Found>(definition: Definition<Found> & Explained<Found>): Rule {
+  const fields: Definition<Found> = definition;
+  const { when, because = String, update, steps, condition, blocks = false, ...rest } = fields;
   return {
-    ...properties,
+    ...rest,
     raisesCondition: condition !== undefined,
     evaluate: (view) => {
       const found = when(view);
       if (found === null) return null;
       return {
         because: because(found, view),
-        steps: (steps?.(found, view) ?? []).map((step) =>
-          step.kind === 'next-record' ? recordStep(properties.id, step, view) : step,
-        ),
+        steps: update
+          ? [recordStep(rest.id, update(found, view), view)]
+          : (steps?.(found, view) ?? []),
         blocks,
         condition: (typeof condition === 'function' ? condition(found) : condition) ?? null,
       };
@@ -87,24 +95,22 @@ export function rule<Found>(definition: Definition<Found>): Rule {
  * A state record update requested by a rule. The update also appends an event with the rule's ID.
  */
 export interface StateUpdate {
-  readonly kind: 'next-record';
   readonly next: ClusterState;
   /** A short description of the step. */
   readonly summary: string;
-  /** The event message for the cluster history. */
-  readonly message: string;
+  /**
+   * The event message for the cluster history. Null records no event and does not advance the term
+   * history, which suits only routine updates within a term.
+   */
+  readonly message: string | null;
 }
-
-export const buildStateUpdateSteps = (
-  next: ClusterState,
-  text: Pick<StateUpdate, 'summary' | 'message'>,
-): readonly StateUpdate[] => [{ kind: 'next-record', next, ...text }];
 
 function recordStep(
   id: string,
   { next, summary, message }: StateUpdate,
   view: ClusterView,
 ): WriteStateRecordStep {
+  if (message === null) return { kind: 'record', summary, next };
   const { record, now } = view.situation;
   const event = {
     at: now,

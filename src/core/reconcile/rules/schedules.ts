@@ -9,7 +9,7 @@ import { type ClusterView } from '../../model/situation';
 import { type ScheduleSpec } from '../../model/spec/spec';
 import { type ClusterState, type ScheduleState } from '../../model/state';
 import { describeTaskWait, chooseTaskServer } from '../task-servers';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 import { findOperationBlocker } from '../../availability/operations/active';
 import { formatCount } from '../../base/plural';
 import { buildBackupRequest } from '../../backups/backup';
@@ -41,14 +41,11 @@ export const backupScheduleRules: readonly Rule[] = [
       return isFollowed ? null : desiredSchedules(declared, view);
     },
     because: (schedules) => `the backup schedules have changed: ${describe(schedules)}`,
-    steps: (schedules, view) =>
-      buildStateUpdateSteps(
-        { ...view.state, schedules, scheduleFailures: declaredScheduleFailures(view) },
-        {
-          summary: 'update the backup schedules',
-          message: `backup schedules updated: ${describe(schedules)}`,
-        },
-      ),
+    update: (schedules, view) => ({
+      next: { ...view.state, schedules, scheduleFailures: declaredScheduleFailures(view) },
+      summary: 'update the backup schedules',
+      message: `backup schedules updated: ${describe(schedules)}`,
+    }),
   }),
   rule<DueSchedule>({
     id: 'schedule-due',
@@ -60,7 +57,7 @@ export const backupScheduleRules: readonly Rule[] = [
       return findOperationBlocker(view, 'backup') === null ? due : null;
     },
     because: ({ spec, since }) => `a backup for schedule ${spec.name} has been due since ${since}`,
-    steps: ({ spec, followed, since }, view) => {
+    update: ({ spec, followed, since }, view) => {
       const { now } = view.situation;
       const due = countDueCronRuns(spec, since, now) ?? { at: since, count: 1 };
       const { name, method, server } = spec;
@@ -73,10 +70,11 @@ export const backupScheduleRules: readonly Rule[] = [
         last: { dueAt: due.at, at: now },
       };
       const schedules = { ...view.state.schedules, [name]: next };
-      return buildStateUpdateSteps(recordTaskRequest({ ...view.state, schedules }, request), {
+      return {
+        next: recordTaskRequest({ ...view.state, schedules }, request),
         summary: `request a ${method} backup for schedule ${name}`,
         message: `schedule ${name} requested a ${method} backup: ${describeDueRuns(due, since)}`,
-      });
+      };
     },
   }),
   rule<DueSchedule>({

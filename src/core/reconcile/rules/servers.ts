@@ -16,7 +16,7 @@ import {
   findSharedStorageTakeoverBlocker,
 } from '../../swarm/storage/shared-storage';
 import { recordVolume } from '../transitions/roles';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 import { describeUnresponsiveServer } from '../../swarm/servers/unresponsive';
 import {
   findDataVolumeProblem,
@@ -51,11 +51,11 @@ export const serverRules: readonly Rule[] = [
       return server === undefined ? null : getServerVolumeTag(server);
     },
     because: ({ server, volumeId }) => `the data volume for ${server} is ready (${volumeId})`,
-    steps: (tag, view) =>
-      buildStateUpdateSteps(recordVolume(view.state, tag), {
-        summary: `register the data volume for ${tag.server}`,
-        message: `the data volume for ${tag.server} is ready`,
-      }),
+    update: (tag, view) => ({
+      next: recordVolume(view.state, tag),
+      summary: `register the data volume for ${tag.server}`,
+      message: `the data volume for ${tag.server} is ready`,
+    }),
   }),
   rule<{ server: ServerView; because: string }>({
     id: 'volume-refused',

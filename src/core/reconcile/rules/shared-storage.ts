@@ -4,8 +4,7 @@ import {
   hasCopiedSharedData,
   sharedDataOwner,
 } from '../../swarm/storage/shared-storage';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
-import { setSharedDataOwner } from '../transitions/roles';
+import { rule, type Rule } from './rule';
 
 export const sharedStorageRules: readonly Rule[] = [
   rule<string>({
@@ -15,10 +14,10 @@ export const sharedStorageRules: readonly Rule[] = [
     when: (view) => (hasCopiedSharedData(view) ? view.state.primary : null),
     because: (primary, { state }) =>
       `${primary} has copied the data directory from ${sharedDataOwner(state) ?? ''}`,
-    steps: (primary, { state }) =>
-      buildStateUpdateSteps(setSharedDataOwner(state, primary, volumeIdForTerm(state, primary)), {
-        summary: `start ${primary} with its copy of the data`,
-        message: `${primary} now owns the active data directory on shared storage`,
-      }),
+    update: (primary, { state }) => ({
+      next: { ...state, volumes: { [primary]: { volumeId: volumeIdForTerm(state, primary) } } },
+      summary: `start ${primary} with its copy of the data`,
+      message: `${primary} now owns the active data directory on shared storage`,
+    }),
   }),
 ];

@@ -8,7 +8,7 @@ import { describeStorageChange, volumeSource } from '../../model/storage-locatio
 import { type ServerWithStorage, VOLUME_KINDS } from '../../model/types/storage';
 import { hasServiceDrifted, isContainerBeingReplaced } from '../../swarm/services/drift';
 import { clearStorageMove, commitStorageMove, recordStorage } from '../transitions/storage';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 import { type DesiredService } from '../../model/steps';
 import { findDiskPath, hasPlaceholder, listDiskChecks } from '../../swarm/storage/archive-disk';
 
@@ -107,13 +107,14 @@ export const storageRules: readonly Rule[] = [
     about: "Records the declared locations of a new server's volumes.",
     when: (view) => listChanges(view).find(({ server }) => isNewServer(server, view)) ?? null,
     because: ({ server }) => `the storage for the new server ${server.name} is not recorded yet`,
-    steps: (change, view) => {
+    update: (change, view) => {
       const { name, storage } = change.declared;
       const locations = describeLocations(change, view);
-      return buildStateUpdateSteps(recordStorage(view.state, name, storage), {
+      return {
+        next: recordStorage(view.state, name, storage),
         summary: `register the storage for ${name}: ${locations}`,
         message: `registered the storage for ${name}: ${locations}`,
-      });
+      };
     },
   }),
   rule<StorageMove>({
@@ -122,11 +123,11 @@ export const storageRules: readonly Rule[] = [
       'Cancels the relocation of a server to new storage if the server has been promoted or removed.',
     when: (view) => (findMovingServer(view) === null ? view.state.storageMove : null),
     because: ({ server }) => `${server} is no longer a standby`,
-    steps: ({ server }, { state }) =>
-      buildStateUpdateSteps(clearStorageMove(state, server), {
-        summary: `cancel the move of ${server}`,
-        message: `the move of ${server} was cancelled because it is no longer a standby`,
-      }),
+    update: ({ server }, { state }) => ({
+      next: clearStorageMove(state, server),
+      summary: `cancel the move of ${server}`,
+      message: `the move of ${server} was cancelled because it is no longer a standby`,
+    }),
   }),
   rule<StorageMove>({
     id: 'storage-move-commit',
@@ -137,11 +138,11 @@ export const storageRules: readonly Rule[] = [
       return isReady ? view.state.storageMove : null;
     },
     because: ({ server }) => `the new data location for ${server} is empty`,
-    steps: (move, { state, spec }) =>
-      buildStateUpdateSteps(commitStorageMove(state, move), {
-        summary: `register the new storage for ${move.server}`,
-        message: `cloning ${move.server} to ${serverDataLocation(spec, move.server)}; its old data is kept`,
-      }),
+    update: (move, { state, spec }) => ({
+      next: commitStorageMove(state, move),
+      summary: `register the new storage for ${move.server}`,
+      message: `cloning ${move.server} to ${serverDataLocation(spec, move.server)}; its old data is kept`,
+    }),
   }),
   rule<ServerView>({
     id: 'storage-move-waiting',

@@ -7,8 +7,7 @@ import { promotableStandbys } from '../../availability/restarts/rollout';
 import { describeSwitchoverLoss } from '../../availability/restarts/unreplicated';
 import { isReceivingWal } from '../../availability/replication/cascade';
 import { type ClusterView } from '../../model/situation';
-import { recordRestartRequest } from '../transitions/maintenance';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 
 /** Uses only the primary's report, because two reports could lie on either side of a promotion. */
 function describeStrayTimeline({ primary, state }: ClusterView): string | null {
@@ -44,19 +43,18 @@ export const strayTimelineRules: readonly Rule[] = [
       const isLossless = standbys.every((each) => describeSwitchoverLoss(view, each) === null);
       return isLossless && standbys.some((each) => isReceivingWal(each, view)) ? because : null;
     },
-    because: (because) => because,
-    steps: (because, { state, situation }) =>
-      buildStateUpdateSteps(
-        recordRestartRequest(state, {
+    update: (because, { state, situation }) => ({
+      next: {
+        ...state,
+        restart: {
           id: situation.now,
           servers: [state.primary ?? ''],
           rollout: { because, primary: 'switchover', isRequested: true },
-        }),
-        {
-          summary: 'start a new timeline',
-          message: `${because}; switching over to start a new timeline`,
         },
-      ),
+      },
+      summary: 'start a new timeline',
+      message: `${because}; switching over to start a new timeline`,
+    }),
   }),
   rule<string>({
     id: 'timeline-stray',

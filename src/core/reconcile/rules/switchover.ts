@@ -27,7 +27,7 @@ import {
   findSwitchoverBlocker,
   measureReplayLag,
 } from '../../availability/failover/switchover-blocker';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 import { promotableStandbys } from '../../availability/restarts/rollout';
 import { describeSwitchoverLoss } from '../../availability/restarts/unreplicated';
 import {
@@ -124,14 +124,14 @@ export const switchoverRules: readonly Rule[] = [
     },
     because: ({ change, end: { lsn } }) =>
       `${change.from} has stopped at ${lsn} and ${change.to} has replayed all of its WAL`,
-    steps: ({ change, end: { timeline, lsn } }, view) =>
-      buildStateUpdateSteps(
-        withNewPrimary(view, { ...change, shutdownLsn: lsn }, change.to ?? '', { timeline, lsn }),
-        {
-          summary: `promote ${change.to}`,
-          message: `${change.from} stopped at ${lsn}; promoting ${change.to}, which has replayed all WAL`,
-        },
-      ),
+    update: ({ change, end: { timeline, lsn } }, view) => ({
+      next: withNewPrimary(view, { ...change, shutdownLsn: lsn }, change.to ?? '', {
+        timeline,
+        lsn,
+      }),
+      summary: `promote ${change.to}`,
+      message: `${change.from} stopped at ${lsn}; promoting ${change.to}, which has replayed all WAL`,
+    }),
   }),
   rule<ActiveRoleChange & { why: string }>({
     id: 'switchover-undo',
@@ -143,16 +143,18 @@ export const switchoverRules: readonly Rule[] = [
       return found !== null && why !== null ? { ...found, why } : null;
     },
     because: ({ change, why }) => `${why}; ${change.from} remains the primary`,
-    steps: (found, view) => {
+    update: (found, view) => {
       const { change, why } = found;
       const cause = hasServerOrConnectionFailed(found) ? { isDueToFailure: true as const } : {};
-      return buildStateUpdateSteps(
-        abortSwitchover(view.state, change, { because: why, at: view.situation.now, ...cause }),
-        {
-          summary: `restart ${change.from} as primary`,
-          message: `switchover to ${change.to} aborted: ${why}; ${change.from} remains the primary`,
-        },
-      );
+      return {
+        next: abortSwitchover(view.state, change, {
+          because: why,
+          at: view.situation.now,
+          ...cause,
+        }),
+        summary: `restart ${change.from} as primary`,
+        message: `switchover to ${change.to} aborted: ${why}; ${change.from} remains the primary`,
+      };
     },
   }),
   rule<ActiveRoleChange>({
@@ -177,14 +179,11 @@ export const switchoverRules: readonly Rule[] = [
       return why === null ? null : { ...found, why };
     },
     because: ({ why }) => `${why}; the primary was not stopped`,
-    steps: ({ change, why }, view) =>
-      buildStateUpdateSteps(
-        abortSwitchover(view.state, change, { because: why, at: view.situation.now }),
-        {
-          summary: `abort the switchover and keep ${change.from} as primary`,
-          message: `switchover to ${change.to} aborted: ${why}; the primary was not stopped`,
-        },
-      ),
+    update: ({ change, why }, view) => ({
+      next: abortSwitchover(view.state, change, { because: why, at: view.situation.now }),
+      summary: `abort the switchover and keep ${change.from} as primary`,
+      message: `switchover to ${change.to} aborted: ${why}; the primary was not stopped`,
+    }),
   }),
   rule<ActiveRoleChange>({
     id: 'switchover-stop',
@@ -197,11 +196,11 @@ export const switchoverRules: readonly Rule[] = [
     },
     because: ({ change }) =>
       `${change.from} has completed its CHECKPOINT and ${change.to} has nearly caught up`,
-    steps: ({ change, to }, view) =>
-      buildStateUpdateSteps(beginOldPrimaryShutdown(view.state, change, view.situation.now), {
-        summary: `stop PostgreSQL on ${change.from} (write downtime starts here)`,
-        message: `stopping ${change.from} so that ${change.to} can take over${formatLossWarning(to, view)}`,
-      }),
+    update: ({ change, to }, view) => ({
+      next: beginOldPrimaryShutdown(view.state, change, view.situation.now),
+      summary: `stop PostgreSQL on ${change.from} (write downtime starts here)`,
+      message: `stopping ${change.from} so that ${change.to} can take over${formatLossWarning(to, view)}`,
+    }),
   }),
   rule<ActiveRoleChange>({
     id: 'switchover-await-checkpoint',
@@ -227,11 +226,11 @@ export const switchoverRules: readonly Rule[] = [
       'Records the write downtime of an aborted switchover once the primary acknowledges commits again.',
     when: measureAbortedSwitchoverDowntime,
     because: (_, { state }) => `${state.primary ?? ''} is acknowledging commits again`,
-    steps: (writeGapMs, { state }) =>
-      buildStateUpdateSteps(recordAbortedSwitchoverDowntime(state, writeGapMs), {
-        summary: `record that writes have resumed on ${state.primary ?? ''}`,
-        message: `${state.primary ?? ''} is acknowledging commits again after the aborted switchover, write downtime up to ${writeGapMs} ms`,
-      }),
+    update: (writeGapMs, { state }) => ({
+      next: recordAbortedSwitchoverDowntime(state, writeGapMs),
+      summary: `record that writes have resumed on ${state.primary ?? ''}`,
+      message: `${state.primary ?? ''} is acknowledging commits again after the aborted switchover, write downtime up to ${writeGapMs} ms`,
+    }),
   }),
 ];
 

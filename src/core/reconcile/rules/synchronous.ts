@@ -15,7 +15,7 @@ import { getRecordTermHistory } from '../../availability/outdated-state/lineage'
 import { type OverrideNotice } from '../../model/types/outdated-state';
 import { type ClusterView } from '../../model/situation';
 import { type SyncReplicationSpec } from '../../model/spec/spec';
-import { type ClusterState, type SyncReplicationState } from '../../model/state';
+import { type SyncReplicationState } from '../../model/state';
 import {
   getAssumedSyncSet,
   initialSyncState,
@@ -24,8 +24,7 @@ import {
   raisedSyncSet,
   type SyncStep,
 } from '../../availability/replication/sync';
-import { setSyncState } from '../transitions/roles';
-import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { rule, type Rule } from './rule';
 import {
   eligibleSyncStandbys,
   isInReconnectGracePeriod,
@@ -114,12 +113,6 @@ function findAdoptionCause({ state, situation, spec }: ClusterView): string | nu
   return isOpen ? 'the update window is open' : null;
 }
 
-/** The durability is recorded together with the guarantee, which the next role change resets. */
-const withGuarantee = (view: ClusterView, sync: SyncReplicationState): ClusterState => ({
-  ...setSyncState(view.state, sync),
-  durability: chooseDurability(view, sync),
-});
-
 function nextOf(
   view: ClusterView,
   kind: 'change' | 'barrier' | 'guarantee',
@@ -185,15 +178,16 @@ export const syncOverrideRules: readonly Rule[] = [
     about:
       'Withdraws the durability guarantee if `synchronous_standby_names` was changed on the primary outside pgswarm.',
     when: describeOverride,
-    because: (message) => message,
-    steps: (message, view) => {
+    update: (message, view) => {
       const notice = findNewOverrideNotice(view);
       const afterRevision = getRecordTermHistory(view.state).revision;
-      const next = setSyncState(view.state, initialSyncState(view.state.sync.wanted));
-      return buildStateUpdateSteps(
-        notice === undefined ? next : { ...next, overrideNotice: { ...notice, afterRevision } },
-        { summary: 'withdraw the durability guarantee', message },
-      );
+      const next = { ...view.state, sync: initialSyncState(view.state.sync.wanted) };
+      return {
+        next:
+          notice === undefined ? next : { ...next, overrideNotice: { ...notice, afterRevision } },
+        summary: 'withdraw the durability guarantee',
+        message,
+      };
     },
     condition: notSynchronous('SyncChanging'),
   }),
@@ -205,12 +199,11 @@ export const synchronousReplicationRules: readonly Rule[] = [
     about:
       'Makes synchronous replication the default of a cluster from before 0.6.0, during its update window or once its file names the setting.',
     when: findAdoptionCause,
-    because: (cause) => cause,
-    steps: (cause, { state }) =>
-      buildStateUpdateSteps(adoptDefaultDurability(state), {
-        summary: 'make synchronous replication the default',
-        message: `synchronous replication is now the default, because ${cause}`,
-      }),
+    update: (cause, { state }) => ({
+      next: adoptDefaultDurability(state),
+      summary: 'make synchronous replication the default',
+      message: `synchronous replication is now the default, because ${cause}`,
+    }),
   }),
   rule<SyncReplicationState>({
     id: 'sync-change',
@@ -221,14 +214,14 @@ export const synchronousReplicationRules: readonly Rule[] = [
     when: (view) => nextOf(view, 'change'),
     because: ({ wanted }, { state }) =>
       `the synchronous standbys need to change from ${describeSyncSet(state.sync.wanted)} to ${describeSyncSet(wanted)}`,
-    steps: (next, view) =>
-      buildStateUpdateSteps(setSyncState(view.state, next), {
-        summary:
-          next.wanted === null
-            ? 'disable synchronous replication'
-            : `replicate synchronously to ${describeSyncSet(next.wanted)}`,
-        message: `changing the synchronous standbys from ${describeSyncSet(view.state.sync.wanted)} to ${describeSyncSet(next.wanted)}`,
-      }),
+    update: (next, view) => ({
+      next: { ...view.state, sync: next },
+      summary:
+        next.wanted === null
+          ? 'disable synchronous replication'
+          : `replicate synchronously to ${describeSyncSet(next.wanted)}`,
+      message: `changing the synchronous standbys from ${describeSyncSet(view.state.sync.wanted)} to ${describeSyncSet(next.wanted)}`,
+    }),
   }),
   rule<SyncReplicationState>({
     id: 'sync-barrier',
@@ -238,13 +231,11 @@ export const synchronousReplicationRules: readonly Rule[] = [
     because: ({ wanted, barrier }) =>
       `commits after LSN ${barrier ?? ''} are replicated synchronously to ${describeSyncSet(wanted)}`,
     // No event is recorded, because this step is brief and the next event reports the outcome.
-    steps: (next, view) => [
-      {
-        kind: 'record',
-        next: setSyncState(view.state, next),
-        summary: `wait for ${describeSyncSet(next.wanted)} to receive WAL up to ${next.barrier ?? ''}`,
-      },
-    ],
+    update: (next, view) => ({
+      next: { ...view.state, sync: next },
+      summary: `wait for ${describeSyncSet(next.wanted)} to receive WAL up to ${next.barrier ?? ''}`,
+      message: null,
+    }),
   }),
   rule<SyncReplicationState>({
     id: 'sync-guarantee',
@@ -253,11 +244,12 @@ export const synchronousReplicationRules: readonly Rule[] = [
     when: (view) => nextOf(view, 'guarantee'),
     because: ({ wanted }) =>
       `every acknowledged commit is replicated to ${describeSyncSet(wanted)}`,
-    steps: (next, view) =>
-      buildStateUpdateSteps(withGuarantee(view, next), {
-        summary: `record that every acknowledged commit is replicated to ${describeSyncSet(next.wanted)}`,
-        message: `every acknowledged commit is replicated to ${describeSyncSet(next.wanted)}`,
-      }),
+    update: (next, view) => ({
+      // The durability is recorded together with the guarantee, which the next role change resets.
+      next: { ...view.state, sync: next, durability: chooseDurability(view, next) },
+      summary: `record that every acknowledged commit is replicated to ${describeSyncSet(next.wanted)}`,
+      message: `every acknowledged commit is replicated to ${describeSyncSet(next.wanted)}`,
+    }),
   }),
   rule<readonly string[]>({
     id: 'sync-standby-missing',
@@ -294,7 +286,6 @@ export const synchronousReplicationRules: readonly Rule[] = [
           : '';
       return `every commit will be replicated to ${describeSyncSet(wanted)} ${until}${meanwhile}`;
     },
-    because: (sentence) => sentence,
     condition: notSynchronous('SyncChanging'),
   }),
   rule<SyncReplicationSpec>({

@@ -18,7 +18,7 @@ import { type RequestKind } from '../../model/types/operations';
 import { type TaskResult } from '../../model/types/task';
 import { chooseTaskServer, describeTaskWait } from '../task-servers';
 import { recordTaskInterruption } from '../transitions/tasks';
-import { buildStateUpdateSteps, rule, type Rule, type StateUpdate } from './rule';
+import { rule, type Rule, type StateUpdate } from './rule';
 
 export type TaskEnd = TaskResult & { readonly at: string };
 
@@ -43,7 +43,7 @@ export interface TaskDefinition<Slot extends TaskSlot> {
   readonly describeSuccess: (task: TaskIn<Slot>, progress: ProgressIn<Slot>) => string;
 }
 
-type Change = Omit<StateUpdate, 'kind'> & { readonly because?: string };
+type Change = StateUpdate & { readonly message: string; readonly because?: string };
 
 export function buildTaskRules<Slot extends TaskSlot>(
   definition: TaskDefinition<Slot>,
@@ -58,7 +58,7 @@ export function buildTaskRules<Slot extends TaskSlot>(
         return task === null ? null : find(view, task, definition);
       },
       because: ({ message, because = message }) => because,
-      steps: ({ next, summary, message }) => buildStateUpdateSteps(next, { summary, message }),
+      update: (change) => change,
     });
   const again = `Repeats ${subject} that was interrupted by a role change, by the failure of its server or by other work.`;
   return [

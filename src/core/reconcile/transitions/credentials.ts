@@ -35,5 +35,3 @@ export function recordKeyRotation(
     logins: state.logins ?? {},
   });
 }
-
-export const completeKeyRotation = (state: ClusterState): ClusterState => ({ ...state, key: null });

@@ -2,7 +2,6 @@
 import { type ArchivePause } from '../../model/types/archive';
 import {
   type ClusterState,
-  type ClusterPause,
   type PromotionRequest,
   type RecloneRequest,
   type RollingRestart,
@@ -22,11 +21,6 @@ export const permitSwitchover = (state: ClusterState): ClusterState => ({
   abortedSwitchover: null,
 });
 
-/** Pauses reconciliation for the cluster, or resumes it if `paused` is null. */
-export function setClusterPause(state: ClusterState, paused: ClusterPause | null): ClusterState {
-  return { ...state, paused };
-}
-
 /** Keeps PostgreSQL stopped on this server. Only a user can fence a server in this way. */
 export function markServerFenced(state: ClusterState, server: string): ClusterState {
   return { ...state, fenced: [...new Set([...state.fenced, server])].sort() };
@@ -34,11 +28,6 @@ export function markServerFenced(state: ClusterState, server: string): ClusterSt
 
 export function markServerUnfenced(state: ClusterState, server: string): ClusterState {
   return { ...state, fenced: state.fenced.filter((name) => name !== server) };
-}
-
-/** Requests a rolling restart, replacing any rolling restart that is in progress. */
-export function recordRestartRequest(state: ClusterState, restart: RollingRestart): ClusterState {
-  return { ...state, restart };
 }
 
 /**
@@ -65,12 +54,6 @@ export function fallBackToInPlaceRestart(state: ClusterState): ClusterState {
   if (restart?.rollout === undefined) return state;
   return { ...state, restart: { ...restart, rollout: { ...restart.rollout, primary: 'last' } } };
 }
-
-/** Ends the rolling restart and skips the remaining servers. */
-export const clearRollingRestart = (state: ClusterState): ClusterState => ({
-  ...state,
-  restart: null,
-});
 
 /** Removes a server from the rolling restart once its restart is complete or no longer needed. */
 export function markServerRestarted(state: ClusterState, server: string): ClusterState {
@@ -120,13 +103,3 @@ export function clearArchivePause(state: ClusterState, servers: readonly string[
   if (left.length === pauses.length) return state;
   return { ...state, archivePauses: Object.fromEntries(left) };
 }
-
-export const setClusterImage = (state: ClusterState, image: string): ClusterState => ({
-  ...state,
-  image,
-});
-
-export const acceptCollationChange = (state: ClusterState, image: string): ClusterState => ({
-  ...state,
-  collationChangeImage: image,
-});

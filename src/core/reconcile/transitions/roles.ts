@@ -2,8 +2,7 @@
  * State transitions for the first primary, events, volumes, the lease contract and the synchronous
  * standby set.
  *
- * This directory contains all transitions of the state record. Rules decide when a transition
- * happens, and the functions here compute the new record.
+ * Rules decide when a transition happens, and the functions in this directory compute the new record.
  */
 import {
   combineContracts,
@@ -11,12 +10,7 @@ import {
   isSameLeaseContract,
 } from '../../availability/failover/contract';
 import { type LeaseContract, type VolumeTag } from '../../model/protocol';
-import {
-  MAX_STORED_EVENTS,
-  type ClusterEvent,
-  type ClusterState,
-  type SyncReplicationState,
-} from '../../model/state';
+import { MAX_STORED_EVENTS, type ClusterEvent, type ClusterState } from '../../model/state';
 import { truncate } from '../../base/truncate';
 
 /** Appends an event to the history, dropping the oldest events beyond `MAX_STORED_EVENTS`. */
@@ -34,10 +28,6 @@ export function appendClusterEvent(
 /** Records the epoch of a new operator leader, after which all writes by the previous leader fail. */
 export function recordLeaderTakeover(state: ClusterState, leaderEpoch: number): ClusterState {
   return { ...state, leaderEpoch };
-}
-
-export function beginInitialization(state: ClusterState, server: string): ClusterState {
-  return { ...state, initializingServer: server };
 }
 
 /** Records a cluster's first primary, either newly initialised or adopted from existing volumes. */
@@ -79,15 +69,6 @@ export function recordVolume(state: ClusterState, tag: VolumeTag): ClusterState 
   };
 }
 
-/** Records that this server's directory on shared storage now holds the current data. */
-export function setSharedDataOwner(
-  state: ClusterState,
-  server: string,
-  volumeId: string,
-): ClusterState {
-  return { ...state, volumes: { [server]: { volumeId } } };
-}
-
 /**
  * Removes a server's volume from the state record so that the server can be recloned. Called after
  * the user has confirmed that its data is lost.
@@ -111,20 +92,4 @@ export function recordLeaseContract(
   );
   const revision = before.revision + (isSame ? 0 : 1);
   return { ...state, contract, contractHandshake: { term: state.term, revision, offer } };
-}
-
-/**
- * Clears the primary override, so that `spec.primary` is enforced again. Called when `spec.primary`
- * changes or matches the current primary.
- */
-export function clearPrimaryOverride(state: ClusterState): ClusterState {
-  return { ...state, override: null };
-}
-
-/**
- * Records one step in changing the synchronous standbys. `availability/replication/sync.ts` defines the order of
- * the steps.
- */
-export function setSyncState(state: ClusterState, sync: SyncReplicationState): ClusterState {
-  return { ...state, sync };
 }

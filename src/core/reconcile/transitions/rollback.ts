@@ -1,5 +1,4 @@
 /** State transitions that handle a rollback of the state record or of the primary's data volume. */
-import { type DetectedRollback } from '../../model/types/outdated-state';
 import { getRecordTermHistory } from '../../availability/outdated-state/lineage';
 import { type ClusterState } from '../../model/state';
 import { type OperationKind } from '../../model/types/operations';
@@ -43,14 +42,6 @@ export function cancelPendingWork(state: ClusterState): ClusterState {
 export const hasCancelledPendingWork = (before: ClusterState, after: ClusterState): boolean =>
   after.changes - before.changes >= SKIPPED_CHANGE_IDS;
 
-export const suspendAfterRollback = (
-  state: ClusterState,
-  rollback: DetectedRollback,
-): ClusterState => ({
-  ...cancelPendingWork(state),
-  rollback,
-});
-
 /**
  * Withdraws the user's choice of primary after a rollback. The chosen server is stopped, and the
  * user can then choose a different one.
@@ -59,10 +50,6 @@ export function cancelRollbackResolution(state: ClusterState): ClusterState {
   if (state.rollback?.forkAbove === undefined) return state;
   const { forkAbove: _, ...rollback } = state.rollback;
   return { ...state, rollback };
-}
-
-export function finishRollbackResolution(state: ClusterState, timeline: number): ClusterState {
-  return { ...state, rollback: null, timeline };
 }
 
 /**

@@ -8,7 +8,6 @@ import { buildClusterView } from '../../../../src/core/reconcile/build-view';
 import { type ClusterState } from '../../../../src/core/model/state';
 import {
   clearRecloneRequest,
-  recordRestartRequest,
   markServerFenced,
   markServerRestarted,
   markServerUnfenced,
@@ -264,7 +263,7 @@ describe('maintenance', () => {
   });
 
   it('restarts each server once, in the requested order', () => {
-    const state = recordRestartRequest(pair.state!, { id: 'r2', servers: ['pg3', 'pg2', 'pg1'] });
+    const state = { ...pair.state!, restart: { id: 'r2', servers: ['pg3', 'pg2', 'pg1'] } };
     const second = markServerRestarted(state, 'pg3');
     expect(second.restart).to.deep.equal({ id: 'r2', servers: ['pg2', 'pg1'] });
     expect(markServerRestarted(markServerRestarted(second, 'pg2'), 'pg1').restart).to.equal(null);

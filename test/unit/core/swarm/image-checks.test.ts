@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import { acceptCollationChange } from '../../../../src/core/reconcile/transitions/maintenance';
 import { buildClusterView } from '../../../../src/core/reconcile/build-view';
 import { runCli } from '../../../../src/cli/main';
 import { serviceName, stateRecordName } from '../../../../src/core/base/names';
@@ -108,7 +107,7 @@ describe('a new image', () => {
     }));
     const accept = (situation: ClusterSnapshot, image = 'pgswarm:new'): ClusterSnapshot => ({
       ...situation,
-      state: acceptCollationChange(situation.state!, image),
+      state: { ...situation.state!, collationChangeImage: image },
     });
 
     it('stops nothing until a user accepts that image', () => {
