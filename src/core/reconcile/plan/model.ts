@@ -84,9 +84,8 @@ function simulateUpdate(
   const view = after.state === null ? null : buildClusterView(after, after.state);
   const updated = view?.servers.find(({ name }) => name === server);
   if (view === null || updated?.report == null) return after;
-  const done = { ...updated.report, text: null };
-  const { postgres } =
-    withPendingRestart(done, { view, server: updated, isRestarted: true }) ?? done;
+  const on = { view, server: updated, isRestarted: true };
+  const postgres = withPendingRestart(updated.report.postgres, on);
   const starting = { ...updated, asPrimary: null, asStandby: null };
   const restartedFor = activeRestartId(view, starting) ?? updated.report.restartedFor;
   return withReport(after, server, { ...updated.report, postgres, restartedFor });
@@ -295,16 +294,17 @@ function simulateAssignment(
   const requests = requestsDone(task, report);
   const isRestarted = requests.restartedFor !== report.restartedFor;
   const contract = task.kind === 'primary' ? task.contract : null;
-  const done = withPendingRestart(simulateTask(view, server, task), { view, server, isRestarted });
+  const done = simulateTask(view, server, task);
   if (done === null) return null;
-  const { postgres, volume, checkpointedFor } = done;
+  const postgres = withPendingRestart(done.postgres, { view, server, isRestarted });
+  const checkpointFor = task.kind === 'primary' ? task.checkpointFor : null;
   const currentAssignment = { term, leaderEpoch, task: task.kind, contract, rollCall };
   const through = task.kind === 'standby' ? task.upstream.through : undefined;
   const { follows: _, syncOverride, ...before } = report;
   const changes = {
     postgres,
-    volume,
-    checkpointedFor,
+    volume: done.volume,
+    checkpointedFor: checkpointFor ?? report.checkpointedFor,
     currentAssignment,
     ...(through === undefined ? {} : { follows: through.server }),
     ...requests,
@@ -411,32 +411,28 @@ function requestsDone(
  * standby defers until the primary has restarted.
  */
 function withPendingRestart(
-  done: Outcome | null,
+  postgres: PostgresReport,
   on: { readonly view: ClusterView; readonly server: ServerView; readonly isRestarted: boolean },
-): Outcome | null {
-  if (done === null || !('pendingRestart' in done.postgres)) return done;
+): PostgresReport {
+  if (!('pendingRestart' in postgres)) return postgres;
   const { view, server, isRestarted } = on;
   const awaited = view.primary === null ? [] : pendingRestartParameters(view.primary);
   const isStart = isRestarted || (server.asPrimary ?? server.asStandby) === null;
   const pendingRestart = isStart
     ? deferredParameters(server).filter(
-        (name) => done.postgres.state === 'standby' && awaited.includes(name),
+        (name) => postgres.state === 'standby' && awaited.includes(name),
       )
     : pendingRestartParameters(server);
-  return { ...done, postgres: { ...done.postgres, pendingRestart } };
+  return { ...postgres, pendingRestart };
 }
 
 const sameJson = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b);
 
-type Outcome = Pick<Report, 'volume' | 'postgres' | 'checkpointedFor'> & {
-  readonly text: string | null;
-};
+type Outcome = Pick<Report, 'volume' | 'postgres'> & { readonly text: string | null };
 
 function simulateTask(view: ClusterView, server: ServerView, task: AssignedTask): Outcome | null {
-  const { report } = server;
+  const { name, report } = server;
   const volume: VolumeReport = report?.volume ?? { kind: 'empty' };
-  const checkpointedFor = report?.checkpointedFor ?? null;
-  const { name } = server;
   switch (task.kind) {
     case 'wait':
     case 'restored':
@@ -444,43 +440,27 @@ function simulateTask(view: ClusterView, server: ServerView, task: AssignedTask)
     case 'initialise': {
       const filled = taggedVolume(view, name, task.volumeId, NEW_SYSTEM_IDENTIFIER);
       const text = describeInitialization(task, name);
-      return { ...stoppedServer(filled, null), checkpointedFor, text };
+      return { ...stoppedServer(filled, null), text };
     }
     case 'clone': {
       const filled = taggedVolume(view, name, task.volumeId, task.from.systemIdentifier);
       const text = `clone ${name} from ${task.from.server} with pg_basebackup`;
-      return { ...stoppedServer(filled, lsnOf(view.primary)), checkpointedFor, text };
+      return { ...stoppedServer(filled, lsnOf(view.primary)), text };
     }
-    case 'primary': {
-      const postgres = primaryReport(view, server);
-      return {
-        volume,
-        postgres,
-        checkpointedFor: task.checkpointFor ?? checkpointedFor,
-        text: startText(server, 'primary'),
-      };
-    }
+    case 'primary':
+      return { volume, postgres: primaryReport(view, server), text: startText(server, 'primary') };
     case 'standby':
-      return {
-        volume,
-        postgres: standbyReport(view, server),
-        checkpointedFor,
-        text: startText(server, 'standby'),
-      };
+      return { volume, postgres: standbyReport(view, server), text: startText(server, 'standby') };
     case 'stop':
-      return {
-        ...stoppedServer(volume, lsnOf(server), predictTimeline(view)),
-        checkpointedFor,
-        text: null,
-      };
+      return { ...stoppedServer(volume, lsnOf(server), predictTimeline(view)), text: null };
     case 'idle': {
       const kept: VolumeReport = task.isOutdated === true ? { kind: 'empty' } : volume;
-      return { ...stoppedServer(kept, null), checkpointedFor, text: null };
+      return { ...stoppedServer(kept, null), text: null };
     }
     case 'take-over': {
       const filled = taggedVolume(view, name, task.volumeId, view.state.systemIdentifier ?? '');
       const text = `copy the data directory of ${task.from} on the shared storage`;
-      return { ...stoppedServer(filled, lsnOf(view.primary)), checkpointedFor, text };
+      return { ...stoppedServer(filled, lsnOf(view.primary)), text };
     }
   }
 }

@@ -32,11 +32,6 @@ interface FailingArchive {
   readonly waiting: number;
 }
 
-interface PausedArchive {
-  readonly server: string;
-  readonly leftMs: number;
-}
-
 const expiredPauses = ({ state, situation }: ClusterView): readonly string[] =>
   Object.keys(state.archivePauses).filter(
     (server) => archivePauseRemainingMs(state.archivePauses, server, situation.now) === null,
@@ -70,22 +65,18 @@ export const archiveRules: readonly Rule[] = [
       message: `archiving resumed on ${servers.join(', ')} because the pause expired`,
     }),
   }),
-  rule<readonly PausedArchive[]>({
+  rule<readonly string[]>({
     id: 'archive-paused',
     about:
       'A user has paused WAL archiving. Archiving resumes automatically when the pause expires.',
     when: (view) =>
-      collectFromArchives(view, ({ pausedLeftMs }, server) =>
-        pausedLeftMs === null ? null : { server, leftMs: pausedLeftMs },
-      ),
-    because: (paused, { spec, state }) =>
-      paused
-        .map(({ server, leftMs }) => {
-          const by = state.archivePauses[server]?.by;
-          return `archiving on ${server} was paused${by === undefined ? '' : ` by ${by}`} and will resume in ${formatRoundedDuration(leftMs)}`;
-        })
-        .concat(`to resume now, run: pgswarm archive resume ${spec.cluster}`)
-        .join('; '),
+      collectFromArchives(view, ({ pausedLeftMs }, server) => {
+        if (pausedLeftMs === null) return null;
+        const by = view.state.archivePauses[server]?.by;
+        return `archiving on ${server} was paused${by === undefined ? '' : ` by ${by}`} and will resume in ${formatRoundedDuration(pausedLeftMs)}`;
+      }),
+    because: (paused, { spec }) =>
+      [...paused, `to resume now, run: pgswarm archive resume ${spec.cluster}`].join('; '),
     condition: notArchived('ArchivingPaused'),
   }),
   rule<string>({

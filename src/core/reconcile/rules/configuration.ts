@@ -268,8 +268,6 @@ function findReasonToSkipSwitchover(view: ClusterView): string | null {
 
 // ── messages ─────────────────────────────────────────────────────────────────────────────────
 
-const joinWithAnd = (names: readonly string[]): string => names.join(' and ');
-
 function manualRestartHint(view: ClusterView): string {
   const { cluster } = view.spec;
   const { primary } = view.state;
@@ -375,7 +373,7 @@ export const configurationRules: readonly Rule[] = [
     about: 'Starts a rolling restart when changed settings require a restart.',
     when: rolloutStart,
     because: ({ because, servers }) =>
-      `${joinWithAnd(servers)} must be restarted because ${because}`,
+      `${servers.join(' and ')} must be restarted because ${because}`,
     update: ({ servers, primary, because }, view) => ({
       next: withRollout(view, { servers, rollout: { because, primary } }),
       summary: `restart PostgreSQL on ${servers.join(', then ')}, because ${because}`,

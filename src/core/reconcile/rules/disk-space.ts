@@ -1,7 +1,6 @@
 /** Rules that warn about low disk space and report how pgswarm has responded. */
 import { nonEmpty } from '../../base/objects';
 import { describeVolumeSpace } from '../../model/disk-space';
-import { type LogicalSlot } from '../../postgres/types';
 import { isSlotCreatedOnPrimary } from '../../availability/replication/subscribers';
 import { usesSharedStorage } from '../../swarm/storage/shared-storage';
 import { formatSize } from '../../base/quantities';
@@ -53,31 +52,15 @@ export const diskSpaceRules: readonly Rule[] = [
     describe: ({ server, space }, { spec }) =>
       `archive volume ${serverArchiveLocation(spec, server.name)} on ${server.nodeName ?? 'its node'}: ${describeVolumeSpace(space)}`,
   }),
-  rule<readonly LeftoverSlot[]>({
+  rule<string>({
     id: 'slot-left',
     about:
       'An inactive logical replication slot on a standby is retaining a large amount of WAL or blocking slot synchronization. The slot is usually left over from when the server was the primary.',
-    when: (view) => nonEmpty(findLeftoverSlots(view)),
-    because: (found) =>
-      found
-        .map(
-          ({ server, slot, blocksSlotSync }) =>
-            `${server} is retaining ${formatSize(slot.keptBytes)} of WAL for the inactive logical replication slot ${slot.name}${blocksSlotSync ? ', which also blocks slot synchronization to this server' : ''}. If the slot is no longer needed, connect to ${server} and run: select pg_drop_replication_slot('${slot.name}');`,
-        )
-        .join(' '),
+    when: (view) =>
+      view.servers.flatMap((server) => describeLeftoverSlots(server, view)).join(' ') || null,
     condition: { type: 'DataVolume', reason: 'SlotKeepsWal' },
   }),
 ];
-
-interface LeftoverSlot {
-  readonly server: string;
-  readonly slot: LogicalSlot;
-  /**
-   * Whether this slot blocks slot synchronization because the primary has a different slot with the
-   * same name.
-   */
-  readonly blocksSlotSync: boolean;
-}
 
 /**
  * A slot triggers a disk space warning only if its retained WAL takes up at least this fraction of
@@ -89,21 +72,18 @@ const RETAINED_WAL_FRACTION = 0.1;
  * Inactive logical slots on standbys. A subscriber may still need their changes, so only the user
  * may drop them.
  */
-const findLeftoverSlots = (view: ClusterView): readonly LeftoverSlot[] =>
-  view.servers.flatMap(({ name, asStandby, report }) =>
-    asStandby === null
-      ? []
-      : (report?.contents?.slots ?? [])
-          .map((slot) => ({
-            server: name,
-            slot,
-            blocksSlotSync: isSlotCreatedOnPrimary(view, slot.name),
-          }))
-          .filter(({ slot: { active, keptBytes }, blocksSlotSync }) => {
-            const sizeBytes = report?.dataVolume?.sizeBytes ?? Infinity;
-            return !active && (blocksSlotSync || keptBytes >= RETAINED_WAL_FRACTION * sizeBytes);
-          }),
-  );
+function describeLeftoverSlots(server: ServerView, view: ClusterView): readonly string[] {
+  const { name, asStandby, report } = server;
+  if (asStandby === null) return [];
+  const sizeBytes = report?.dataVolume?.sizeBytes ?? Infinity;
+  return (report?.contents?.slots ?? []).flatMap((slot) => {
+    // The slot blocks synchronization if the primary has a different slot with the same name.
+    const blocksSlotSync = isSlotCreatedOnPrimary(view, slot.name);
+    const isLarge = slot.keptBytes >= RETAINED_WAL_FRACTION * sizeBytes;
+    if (slot.active || !(blocksSlotSync || isLarge)) return [];
+    return `${name} is retaining ${formatSize(slot.keptBytes)} of WAL for the inactive logical replication slot ${slot.name}${blocksSlotSync ? ', which also blocks slot synchronization to this server' : ''}. If the slot is no longer needed, connect to ${name} and run: select pg_drop_replication_slot('${slot.name}');`;
+  });
+}
 
 function filling(volume: {
   readonly id: string;
@@ -123,7 +103,7 @@ function filling(volume: {
         const space = getSpace(server, view);
         return space === null || space.stage === 'ample' ? [] : [{ server, space }];
       });
-      return found.length === 0 ? null : found;
+      return nonEmpty(found);
     },
     because: (found, view) => found.map((each) => describe(each, view)).join('; '),
     condition: (found) => ({ type, reason: volume.reason ?? REASONS[worst(found)] }),

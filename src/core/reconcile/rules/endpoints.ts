@@ -179,19 +179,14 @@ export function isAwaitingReplacement(service: string, view: ClusterView): boole
   return !(isRouting ?? wanted.some((each) => isRunning(taskOf(view, each))));
 }
 
-interface StoppedEndpoint {
-  readonly service: DesiredService;
-  readonly error: string | null;
-}
-
-function findStoppedEndpoints(view: ClusterView): readonly StoppedEndpoint[] | null {
+function describeStoppedEndpoints(view: ClusterView): string | null {
   const found = (endpointsOf(view)?.services ?? [])
     .filter((service) => !isRunning(taskOf(view, service)))
     .map((service) => {
       const tasks = view.swarm?.tasks.filter((task) => task.service === service.name) ?? [];
-      return { service, error: findTaskError(tasks) };
+      return `${service.name} is not running: ${findTaskError(tasks) ?? 'the container is starting'}`;
     });
-  return view.swarm === null || found.length === 0 ? null : found;
+  return view.swarm === null || found.length === 0 ? null : found.join('; ');
 }
 
 /**
@@ -243,17 +238,10 @@ export const endpointRules: readonly Rule[] = [
     because: ({ desired, paths }) => `${desired.name} differs from the spec: ${paths.join(', ')}`,
     steps: ({ desired, observed, paths }) => [buildUpdateStep(desired, observed, paths)],
   }),
-  rule<readonly StoppedEndpoint[]>({
+  rule<string>({
     id: 'endpoint-waits',
     about: 'An endpoint is not running. Clients can use the other endpoints.',
-    when: findStoppedEndpoints,
-    because: (found) =>
-      found
-        .map(
-          ({ service, error }) =>
-            `${service.name} is not running: ${error ?? 'the container is starting'}`,
-        )
-        .join('; '),
+    when: describeStoppedEndpoints,
     condition: notReady('EndpointDown'),
   }),
   rule<Drift>({

@@ -342,17 +342,14 @@ return {
       `${change.from} is unavailable (${change.reason}, ${change.startedAt}) and no standby can be promoted safely: ${describeRejections(evaluation)}. Waiting for ${change.from} or an eligible standby to return${describeForcedPromotion(view)}`,
     condition: { type: 'Ready', reason: 'NoCandidate' },
   }),
-  rule<PrimaryFailure & { evaluation: CandidateEvaluation }>({
+  rule<PrimaryFailure>({
     id: 'failover-impossible',
     assumesEarlierRules: true,
     about:
       'The primary has failed and no standby is eligible for promotion. The operator waits for the primary to return.',
-    when: (view) => {
-      const loss = detectPrimaryFailure(view);
-      return loss === null ? null : { ...loss, evaluation: evaluateFailoverCandidates(view) };
-    },
-    because: ({ reason, evaluation }, view) =>
-      `${view.state.primary ?? ''} is unavailable (${reason}) and no standby can be promoted: ${describeRejections(evaluation) || 'there is no other server'}${describeForcedPromotion(view)}`,
+    when: (view) => detectPrimaryFailure(view),
+    because: ({ reason }, view) =>
+      `${view.state.primary ?? ''} is unavailable (${reason}) and no standby can be promoted: ${describeRejections(evaluateFailoverCandidates(view)) || 'there is no other server'}${describeForcedPromotion(view)}`,
     condition: { type: 'Ready', reason: 'NoCandidate' },
   }),
   rule<string>({

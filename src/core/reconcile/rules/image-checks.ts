@@ -24,6 +24,17 @@ import { nonEmpty } from '../../base/objects';
 const describeImageFix = ({ spec }: ClusterView): string =>
   `Set spec.image to an image that has it${spec.image === null ? `, or install the operators with one and run: pgswarm upgrade ${spec.cluster}` : ''}`;
 
+function describeUnsuitableImage(view: ClusterView): string | null {
+  for (const needed of listNeededImages(view)) {
+    const check = findImageCheck(view, needed);
+    const missing = check?.isRunning === false ? describeMissingFile(check) : null;
+    if (check === undefined || missing === null) continue;
+    const isCollation = isCollationLibrary(findMissingFile(check) ?? '');
+    return `no server is restarted, because the image ${needed.image} on ${needed.hostname} lacks ${missing}. ${isCollation ? describeCollationChoice(view) : describeImageFix(view)}`;
+  }
+  return null;
+}
+
 interface PendingCheck extends NeededImage {
   readonly error: string | null;
 }
@@ -72,23 +83,11 @@ export const imageCheckRules: readonly Rule[] = [
       `checking the new container settings on ${services.map(({ server }) => server).join(', ')}`,
     steps: (services) => services.map((service) => ({ kind: 'create-service', service })),
   }),
-  rule<NeededImage & { readonly missing: string; readonly isCollation: boolean }>({
+  rule<string>({
     id: 'image-unsuitable',
     about:
       "The new image cannot run the cluster's data, so all servers and endpoints keep the old one.",
-    when: (view) =>
-      listNeededImages(view).flatMap((needed) => {
-        const check = findImageCheck(view, needed);
-        const missing = check?.isRunning === false ? describeMissingFile(check) : null;
-        if (check === undefined || missing === null) return [];
-        return {
-          ...needed,
-          missing,
-          isCollation: isCollationLibrary(findMissingFile(check) ?? ''),
-        };
-      })[0] ?? null,
-    because: ({ image, hostname, missing, isCollation }, view) =>
-      `no server is restarted, because the image ${image} on ${hostname} lacks ${missing}. ${isCollation ? describeCollationChoice(view) : describeImageFix(view)}`,
+    when: describeUnsuitableImage,
     condition: { type: 'UpToDate', reason: 'ImageUnsuitable' },
   }),
   rule<string>({

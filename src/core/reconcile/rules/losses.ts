@@ -81,8 +81,9 @@ export const dataLossRules: readonly Rule[] = [
       `${server.name} has reported diverged WAL: ${describeDivergence(divergence)}`,
     update: ({ server, divergence }, view) => {
       const state = withoutBrokenGuarantee(view.state, server, divergence);
+      const atRisk = findSubscriptionsAtRisk({ ...view, state }, divergence.term, [view.primary]);
       return {
-        next: measured({ ...view, state }, server, divergence),
+        next: recordMeasuredDataLoss(state, server.name, divergence, view.situation.now, atRisk),
         summary: `record the transactions that existed only on ${server.name}`,
         message: `${describeLossKind(state, divergence)} in term ${divergence.term}: ${describeDivergence(divergence)}; the WAL is saved on ${server.name} in ${divergence.keptIn}`,
       };
@@ -145,12 +146,6 @@ function withoutBrokenGuarantee(
       findLostConfirmation(confirmed, state.primary ?? '', fromLsn) !== null);
   if (!isBroken) return state;
   return { ...state, synchronousTerms: state.synchronousTerms.filter((each) => each !== term) };
-}
-
-function measured(view: ClusterView, server: ServerView, divergence: WalDivergence): ClusterState {
-  const { state, situation, primary } = view;
-  const subscriptions = findSubscriptionsAtRisk(view, divergence.term, [primary]);
-  return recordMeasuredDataLoss(state, server.name, divergence, situation.now, subscriptions);
 }
 
 function describeLossKind(state: ClusterState, divergence: WalDivergence): string {

@@ -88,15 +88,8 @@ function findFailedImagePull({ servers, desired, situation }: ClusterView): Fail
 const ownNetwork = ({ swarm, spec }: ClusterView): ObservedNetwork | undefined =>
   swarm?.networks.find(({ name }) => name === networkName(spec.cluster));
 
-interface WrongNetwork {
-  readonly name: string;
-  /**
-   * Describes each network setting that differs from the spec, with its actual and desired values.
-   */
-  readonly differences: readonly string[];
-}
-
-function wrongNetwork(view: ClusterView): WrongNetwork | null {
+/** Describes each network setting that differs from the spec, with its actual and desired values. */
+function describeWrongNetwork(view: ClusterView): string | null {
   const seen = ownNetwork(view);
   // Swarm has not allocated the subnet yet.
   if (seen === undefined || seen.subnets.length === 0) return null;
@@ -110,7 +103,8 @@ function wrongNetwork(view: ClusterView): WrongNetwork | null {
       .filter(([name, value]) => seen.options?.[name] !== value)
       .map(([name, value]) => optionText(name, seen.options?.[name], value)),
   ];
-  return differences.length === 0 ? null : { name: seen.name, differences };
+  if (differences.length === 0) return null;
+  return `the network ${seen.name} ${differences.join('; it ')}. Change the spec to match the network, or delete the cluster (the volumes are kept) and reapply the cluster file`;
 }
 
 function optionText(name: string, present: string | undefined, wanted: string): string {
@@ -163,9 +157,7 @@ function findUnallocatedProxyNetwork({ spec, swarm }: ClusterView): ObservedNetw
   return network?.subnets.length === 0 ? network : null;
 }
 
-type PortConflict = readonly [ServerView, ServerView];
-
-function findPortConflict(view: ClusterView): PortConflict | null {
+function describePortConflict(view: ClusterView): string | null {
   if (!publishesServerPorts(view.spec)) return null;
   // A server that is waiting to move will release its port.
   const servers = view.servers.filter(
@@ -179,7 +171,8 @@ function findPortConflict(view: ClusterView): PortConflict | null {
         each.nodeId === one.nodeId &&
         each.spec.port === one.spec.port,
     );
-    if (other !== undefined) return [one, other];
+    if (other === undefined) continue;
+    return `${one.name} and ${other.name} both use port ${one.spec.port} on ${one.nodeName ?? 'the same node'}; assign a different port or node to one of them`;
   }
   return null;
 }
@@ -200,13 +193,11 @@ export const swarmObjectRules: readonly Rule[] = [
     // Later rules are blocked because no server can start without the network.
     blocks: true,
   }),
-  rule<WrongNetwork>({
+  rule<string>({
     id: 'network-differs',
     about:
       "The existing network's subnet or options differ from the spec. Swarm cannot change a network that is in use.",
-    when: wrongNetwork,
-    because: ({ name, differences }) =>
-      `the network ${name} ${differences.join('; it ')}. Change the spec to match the network, or delete the cluster (the volumes are kept) and reapply the cluster file`,
+    when: describeWrongNetwork,
     condition: notReady('NetworkDiffers'),
   }),
   rule<true>({
@@ -263,13 +254,11 @@ export const swarmObjectRules: readonly Rule[] = [
     because: (server) => `${server.name}: ${server.nodeProblem ?? ''}`,
     condition: notReady('NodeUnresolved'),
   }),
-  rule<PortConflict>({
+  rule<string>({
     id: 'port-shared',
     about:
       'Two servers use the same port on the same node because a node label was moved. Swarm can start only one of them.',
-    when: findPortConflict,
-    because: ([one, other]) =>
-      `${one.name} and ${other.name} both use port ${one.spec.port} on ${one.nodeName ?? 'the same node'}; assign a different port or node to one of them`,
+    when: describePortConflict,
     condition: notReady('PortShared'),
   }),
   rule<readonly DesiredService[]>({

@@ -118,7 +118,7 @@ export const serverRules: readonly Rule[] = [
         isNew ? SERVER_JOINING_REASON : (server.report?.problem?.reason ?? 'StandbyNotStreaming'),
       ),
   }),
-  rule<readonly string[]>({
+  rule<string>({
     id: 'upstream-passed-over',
     about:
       'A standby is temporarily streaming from a different server because its declared upstream cannot relay WAL.',
@@ -132,9 +132,8 @@ export const serverRules: readonly Rule[] = [
               `${server.name} is replicating from ${followed} instead of ${server.spec.upstream ?? ''}: ${because}`,
             ];
       });
-      return found.length === 0 ? null : found;
+      return found.join('; ') || null;
     },
-    because: (found) => found.join('; '),
   }),
   rule<ServerView>({
     id: 'volume-full',
