@@ -116,15 +116,10 @@ export class Pooler implements EndpointProgram {
       options.log.info('PgBouncer', { line });
     });
     const exited = waitForExit(child);
-    const address = { directory, port };
-    const first = await retryUntilListening(async () => await openAdminConsole(address), exited);
-    return new Pooler(options, machine, {
-      child,
-      exited,
-      lookups,
-      first,
-      second: await openAdminConsole(address),
-    });
+
+    const first = await retryUntilListening(async () => await openAdminConsole(options), exited);
+    const second = await openAdminConsole(options);
+    return new Pooler(options, machine, { child, exited, lookups, first, second });
   }
 
   private constructor(
@@ -264,8 +259,9 @@ export class Pooler implements EndpointProgram {
    */
   async end(): Promise<void> {
     this.#child.kill('SIGINT');
-    if ((await resultWithin(SHUTDOWN_GRACE_MS, this.exited, null)) === null)
-      {this.#child.kill('SIGQUIT');}
+    if ((await resultWithin(SHUTDOWN_GRACE_MS, this.exited, null)) === null) {
+      this.#child.kill('SIGQUIT');
+    }
     await this.exited;
   }
 
@@ -343,8 +339,7 @@ export class Pooler implements EndpointProgram {
   /** Replaces the PAUSE connection, which is still blocked on the cancelled command. */
   async #reopenPauseConnection(): Promise<void> {
     const previousConnection = this.#pauseConnection;
-    const { directory, port } = this.#options;
-    this.#pauseConnection = await openAdminConsole({ directory, port });
+    this.#pauseConnection = await openAdminConsole(this.#options);
     void previousConnection.end().catch((error: unknown) => {
       this.#options.log.warn('Could not close a connection to the PgBouncer admin console', {
         error: errorMessage(error),

@@ -1,6 +1,6 @@
 /** Streaming parser for `git cat-file --batch` output. Buffers at most one blob. */
 
-const HEADER = /^([0-9a-f]+) (?:(missing)|(\w+) (\d+))$/;
+const HEADER = /^([0-9a-f]+) (?:missing|\w+ (\d+))$/;
 
 interface Blob {
   readonly id: string;
@@ -23,7 +23,8 @@ export class GitBlobReader {
 
   push(part: Buffer): void {
     let rest = part;
-    while (rest.length > 0) rest = this.#blob === null ? this.#head(rest) : this.#body(rest);
+    while (rest.length > 0)
+      rest = this.#blob === null ? this.#head(rest) : this.#body(this.#blob, rest);
   }
 
   #head(part: Buffer): Buffer {
@@ -32,8 +33,8 @@ export class GitBlobReader {
     if (end === -1) return part.subarray(part.length);
     const match = HEADER.exec(this.#header);
     this.#header = '';
-    const [, id = '', missing, , size] = match ?? [];
-    if (missing !== undefined || size === undefined) this.#visit(id, null);
+    const [, id = '', size] = match ?? [];
+    if (size === undefined) this.#visit(id, null);
     else {
       const bytes = Number(size);
       this.#blob = { id, left: bytes + 1, parts: bytes > this.#bytesMax ? null : [] };
@@ -41,9 +42,7 @@ export class GitBlobReader {
     return part.subarray(end + 1);
   }
 
-  #body(part: Buffer): Buffer {
-    const blob = this.#blob;
-    if (blob === null) return part;
+  #body(blob: Blob, part: Buffer): Buffer {
     const taken = part.subarray(0, blob.left);
     // `taken` shares memory with the stream's chunk. The data is not copied until the blob is
     // complete.

@@ -10,7 +10,7 @@ import { classifyGitError } from './failures';
 export interface GitOptions {
   readonly environment: Readonly<Record<string, string>>;
   readonly signal: AbortSignal;
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   readonly input?: string;
   /** Receives standard output as it arrives. If absent, the output is buffered and returned. */
   readonly onOutput?: (part: Buffer) => void;
@@ -24,21 +24,12 @@ const OUTPUT_BYTES_MAX = 64 * 1024 ** 2;
  */
 const ERROR_BYTES_MAX = 8_192;
 
-interface GitResult {
-  readonly status: number | string;
-  readonly output: string;
-  /** The tail of git's standard error output. */
-  readonly stderr: string;
-}
-
 /**
  * Runs git and returns its standard output. On failure, throws an OperatingError with git's error
  * message.
  */
 export async function runGit(args: readonly string[], options: GitOptions): Promise<string> {
-  const ended = await run(args, options);
-  if (ended.status !== 0) throw failure(args, ended);
-  return ended.output;
+  return (await run(args, options, [0])).output;
 }
 
 /**
@@ -49,24 +40,18 @@ export async function runGitPredicate(
   args: readonly string[],
   options: GitOptions,
 ): Promise<boolean> {
-  const ended = await run(args, options);
-  if (ended.status !== 0 && ended.status !== 1) throw failure(args, ended);
-  return ended.status === 0;
+  return (await run(args, options, [0, 1])).status === 0;
 }
 
-const failure = (args: readonly string[], { status, stderr }: GitResult): OperatingError =>
-  classifyGitError(
-    findSubcommand(args),
-    stderr.trim() || `the process exited with status ${status}`,
-  );
-
-const findSubcommand = (args: readonly string[]): string =>
-  args.find((each) => !each.startsWith('-')) ?? '';
-
-async function run(args: readonly string[], options: GitOptions): Promise<GitResult> {
+async function run(
+  args: readonly string[],
+  options: GitOptions,
+  expectedStatuses: readonly unknown[],
+): Promise<{ readonly status: number | string; readonly output: string }> {
   // Check the signal first. If it is already aborted, no abort event will fire to kill the command.
   options.signal.throwIfAborted();
-  const timeout = AbortSignal.timeout(options.timeoutMs ?? TIMEOUT_MS);
+  const { timeoutMs = TIMEOUT_MS } = options;
+  const timeout = AbortSignal.timeout(timeoutMs);
   const child = spawn('git', [...args], {
     stdio: ['pipe', 'pipe', 'pipe'],
     env: { ...inheritedEnvironment(), ...options.environment },
@@ -100,23 +85,21 @@ async function run(args: readonly string[], options: GitOptions): Promise<GitRes
     })
     .finally(() => signal.removeEventListener('abort', end));
   options.signal.throwIfAborted();
-  const command = findSubcommand(args);
-  if (timeout.aborted) throw timeoutError(command, options.timeoutMs ?? TIMEOUT_MS);
+  const command = args.find((each) => !each.startsWith('-')) ?? '';
+  if (timeout.aborted) {
+    const message = `git ${command} timed out after ${timeoutMs / 1000} s`;
+    throw new OperatingError('transient', 'GitUnreachable', message);
+  }
   if (options.onOutput === undefined && bytes > OUTPUT_BYTES_MAX) {
     throw classifyGitError(
       command,
       'the output exceeded 64 MB because the repository is too large',
     );
   }
-  return { status, output: Buffer.concat(output).toString('utf8'), stderr };
+  if (expectedStatuses.includes(status))
+    return { status, output: Buffer.concat(output).toString('utf8') };
+  throw classifyGitError(command, stderr.trim() || `the process exited with status ${status}`);
 }
-
-const timeoutError = (command: string, ms: number): OperatingError =>
-  new OperatingError(
-    'transient',
-    'GitUnreachable',
-    `git ${command} timed out after ${ms / 1000} s`,
-  );
 
 /** Kills the entire process group, including ssh and git's helper processes. */
 function killProcessGroup(pid: number | undefined): void {

@@ -47,7 +47,7 @@ export interface GitDirectories {
 export class GitRepository {
   readonly #settings: GitSettings;
   readonly #directories: GitDirectories;
-  #environment: Readonly<Record<string, string>> | null = null;
+  #environment: Readonly<Record<string, string>> = {};
   #isCloned = false;
 
   constructor(settings: GitSettings, directories: GitDirectories) {
@@ -125,7 +125,7 @@ export class GitRepository {
     for (const left of [file, `${file}.lock`]) await rm(left, { force: true });
     const index = { GIT_INDEX_FILE: file };
     const write = async (args: readonly string[], input = ''): Promise<string> =>
-      (await this.#git(args, signal, { input }, index)).trim();
+      (await this.#git(args, signal, { input, environment: index })).trim();
     const blob = await write(['hash-object', '-w', '--stdin'], text);
     await write(['read-tree', head]);
     await write(['update-index', '--cacheinfo', `${entry.mode},${blob},${entry.path}`]);
@@ -162,11 +162,7 @@ export class GitRepository {
     const refs = `+refs/heads/${branch}:refs/remotes/origin/${branch}`;
     const args = ['fetch', '--quiet', '--no-tags', '--no-write-fetch-head', ...depth, ...more];
     const limit = isFirst ? FIRST_FETCH_MS : timeoutMs;
-    await this.#git(
-      [...args, 'origin', refs],
-      signal,
-      limit === undefined ? {} : { timeoutMs: limit },
-    );
+    await this.#git([...args, 'origin', refs], signal, { timeoutMs: limit });
     this.#isCloned = true;
   }
 
@@ -193,14 +189,13 @@ export class GitRepository {
     args: readonly string[],
     signal: AbortSignal,
     options: Partial<GitOptions> = {},
-    more: Readonly<Record<string, string>> = {},
   ): Promise<string> {
-    const environment = { ...this.#environment, ...more };
+    const environment = { ...this.#environment, ...options.environment };
     return this.#detectCorruption(args, runGit(args, { ...options, environment, signal }));
   }
 
   async #runPredicate(args: readonly string[], signal: AbortSignal): Promise<boolean> {
-    const environment = { ...this.#environment };
+    const environment = this.#environment;
     return this.#detectCorruption(args, runGitPredicate(args, { environment, signal }));
   }
 

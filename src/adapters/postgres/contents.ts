@@ -73,25 +73,20 @@ select
   (select coalesce(json_agg(json_build_object(
      'collation', name, 'recorded', recorded, 'actual', actual) order by oid), '[]')
      from differing) as changed,
-  (select count(*)::int from indexes) as index_count,
-  to_json(array(select name from indexes order by name limit $1)) as index_names,
-  (select count(*)::int from tables) as table_count,
-  to_json(array(select name from tables order by name limit $1)) as table_names`;
+  json_build_object('count', (select count(*) from indexes),
+    'names', array(select name from indexes order by name limit $1)) as indexes,
+  json_build_object('count', (select count(*) from tables),
+    'names', array(select name from tables order by name limit $1)) as tables`;
 
 interface Row {
   readonly changed: CollationMismatch['changed'];
   readonly libraries: readonly string[];
   readonly collation_libraries: readonly string[];
-  readonly index_count: number;
-  readonly index_names: readonly string[];
-  readonly table_count: number;
-  readonly table_names: readonly string[];
+  readonly indexes: TruncatedNameList;
+  readonly tables: TruncatedNameList;
 }
 
-interface DatabaseRow<T> {
-  readonly database: string;
-  readonly row: T;
-}
+type InDatabase<T> = T & { readonly database: string };
 
 /** Runs a query in every database that allows connections. */
 export async function queryEachDatabase<T extends object>(
@@ -99,15 +94,15 @@ export async function queryEachDatabase<T extends object>(
   text: string,
   values: readonly unknown[],
   onDatabase?: () => void,
-): Promise<readonly DatabaseRow<T>[]> {
-  const found: DatabaseRow<T>[] = [];
+): Promise<readonly InDatabase<T>[]> {
+  const found: InDatabase<T>[] = [];
   for (const { name: database } of await query<{ name: string }>(address, OPEN_DATABASES, [])) {
     const rows = await query<T>({ ...address, database }, text, values).catch((error: unknown) => {
       // Skip a database that was dropped concurrently.
       if ((error as { code?: string }).code !== UNKNOWN_DATABASE) throw error;
       return [];
     });
-    for (const row of rows) found.push({ database, row });
+    for (const row of rows) found.push({ ...row, database });
     onDatabase?.();
   }
   return found;
@@ -123,21 +118,13 @@ export async function inspectDatabases(
     [MAX_LISTED_NAMES],
     onDatabase,
   );
-  const libraries = [...new Set(rows.flatMap(({ row }) => row.libraries))].toSorted();
+  const libraries = [...new Set(rows.flatMap((row) => row.libraries))].toSorted();
   return {
-    collations: rows.flatMap(({ database, row }) =>
-      row.changed.length === 0
-        ? []
-        : [
-            {
-              database,
-              changed: row.changed,
-              indexes: { count: row.index_count, names: row.index_names },
-            },
-          ],
-    ),
+    collations: rows
+      .filter(({ changed }) => changed.length > 0)
+      .map(({ database, changed, indexes }) => ({ database, changed, indexes })),
     ...(libraries.length === 0 ? {} : { libraries }),
-    collationLibraries: [...new Set(rows.flatMap(({ row }) => row.collation_libraries))].toSorted(),
+    collationLibraries: [...new Set(rows.flatMap((row) => row.collation_libraries))].toSorted(),
     unlogged: collectUnloggedTables(rows),
     slots: await query<LogicalSlot>(address, LOGICAL_SLOTS, []),
   };
@@ -149,17 +136,13 @@ export async function listUnloggedTables(
   onDatabase?: () => void,
 ): Promise<TruncatedNameList> {
   const rows = await queryEachDatabase<{ name: string }>(address, UNLOGGED_TABLES, [], onDatabase);
-  const names = rows
-    .slice(0, MAX_LISTED_NAMES)
-    .map(({ database, row }) => `${database}: ${row.name}`);
+  const names = rows.slice(0, MAX_LISTED_NAMES).map(({ database, name }) => `${database}: ${name}`);
   return { count: rows.length, names };
 }
 
-function collectUnloggedTables(rows: readonly DatabaseRow<Row>[]): TruncatedNameList {
-  const names = rows.flatMap(({ database, row }) =>
-    row.table_names.map((name) => `${database}: ${name}`),
-  );
-  const count = rows.reduce((sum, { row }) => sum + row.table_count, 0);
+function collectUnloggedTables(rows: readonly InDatabase<Row>[]): TruncatedNameList {
+  const names = rows.flatMap((row) => row.tables.names.map((name) => `${row.database}: ${name}`));
+  const count = rows.reduce((sum, { tables }) => sum + tables.count, 0);
   return { count, names: names.slice(0, MAX_LISTED_NAMES) };
 }
 

@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { isPageIntact, PAGE_BYTES, PAGES_PER_FILE } from '../../core/postgres/page-checksum';
 import { fallbackIfNotFound } from '../files/missing';
 import { type PageAddress } from '../../core/databases/activity/corruption';
+import { withOpenFile } from '../files/open-file';
 
 export interface CheckedPages {
   /** The number of complete pages that were read, which is lower at the end of the file. */
@@ -73,9 +74,6 @@ export async function checkPages(
 async function readAt(path: string, position: number, buffer: Buffer): Promise<number> {
   const handle = await open(path, 'r').catch(fallbackIfNotFound(null));
   if (handle === null) return 0;
-  try {
-    return (await handle.read(buffer, 0, buffer.length, position)).bytesRead;
-  } finally {
-    await handle.close();
-  }
+  return (await withOpenFile(handle, (file) => file.read(buffer, 0, buffer.length, position)))
+    .bytesRead;
 }

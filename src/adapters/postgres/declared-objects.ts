@@ -1,5 +1,4 @@
 /** Creates and reconciles the roles and databases declared in the spec. Runs on the primary. */
-import { createHash } from 'node:crypto';
 import { setImmediate } from 'node:timers/promises';
 import {
   describeLocaleMismatch,
@@ -26,7 +25,7 @@ import {
 } from './declared-record';
 import { queryRows, StatementRunner } from './statement-runner';
 import { withLocalConnection, type LocalPostgresAddress } from './local-connection';
-import { verifierMatchesPassword, buildScramVerifier } from './scram';
+import { digestVerifier, verifierMatchesPassword, buildScramVerifier } from './scram';
 import { LIST_DATABASES_SQL, LIST_EXTENSIONS_SQL, quotePgIdentifier, LIST_ROLES_SQL } from './sql';
 
 export interface DeclaredDatabaseObjects extends DropSearchOptions {
@@ -72,7 +71,6 @@ const SOURCE_SETTING = 'pgswarm.password_source';
  * such a password from one inherited from a database that this cluster took over.
  */
 const SECRET_MARKER = `${SOURCE_SETTING}=secret`;
-const DIGEST_DIGITS = 32;
 
 interface RoleRow extends ObservedRole {
   readonly verifier: string | null;
@@ -97,11 +95,11 @@ export async function reconcileDeclaredObjects(
       // Yield to the event loop so that heartbeats are not delayed.
       await setImmediate();
       await changes.runInTransaction(buildRolePrivilegeStatements(role, observed));
-      const isSetByUser = await ensurePassword(changes, observed, {
-        kind: role.password,
-        password: passwordOf(role.name),
-        keepsPassword: keepsPasswords && isInherited(role, observed),
-      });
+      const password = passwordOf(role.name);
+      const keepsPassword = keepsPasswords && isInherited(role, observed);
+      const isSetByUser =
+        role.password !== 'none' &&
+        (await ensurePassword(changes, observed, password, keepsPassword));
       if (keepsPasswords) await changes.runEach(markSecretStatements(role, observed));
       if (isSetByUser) passwordsChanged.push(role.name);
     }
@@ -134,9 +132,8 @@ async function ensureDatabases(
     await changes.runEach(buildDatabaseStatements(database, observed));
     if (observed === undefined) await recordDatabases(session, namesOf(declared), search);
     await changes.runInTransaction(buildDatabaseSettingStatements(database, observed));
-    changes.problems.push(
-      ...[describeLocaleMismatch(database, observed)].filter((each) => each !== null),
-    );
+    const mismatch = describeLocaleMismatch(database, observed);
+    if (mismatch !== null) changes.problems.push(mismatch);
   }
   for (const database of databases) await ensureExtensions(address, database, changes);
   return missing;
@@ -219,36 +216,25 @@ function isOurs(verifier: string | null, password: string): boolean {
 async function ensurePassword(
   changes: StatementRunner,
   { name, verifier: present, settings }: RoleRow,
-  {
-    kind,
-    password,
-    keepsPassword,
-  }: {
-    readonly kind: RoleSpec['password'];
-    readonly password: string;
-    readonly keepsPassword: boolean;
-  },
+  password: string,
+  keepsPassword: boolean,
 ): Promise<boolean> {
-  if (kind === 'none') return false;
   if (isOurs(present, password)) return false;
   const recordedDigest = settings
     .find((each) => each.startsWith(`${VERIFIER_SETTING}=`))
     ?.slice(VERIFIER_SETTING.length + 1);
   const isSetByUser =
     recordedDigest !== LOGIN_DISABLED_MARKER &&
-    (present === null ? recordedDigest !== undefined : digest(present) !== recordedDigest);
+    (present === null ? recordedDigest !== undefined : digestVerifier(present) !== recordedDigest);
   if (isSetByUser || keepsPassword) return true;
   const verifier = buildScramVerifier(password);
   const role = quotePgIdentifier(name);
   await changes.runInTransaction(
     [
       `alter role ${role} password '${verifier}'`,
-      `alter role ${role} set ${VERIFIER_SETTING} = '${digest(verifier)}'`,
+      `alter role ${role} set ${VERIFIER_SETTING} = '${digestVerifier(verifier)}'`,
     ],
     [`alter role ${role} password …`],
   );
   return false;
 }
-
-const digest = (verifier: string): string =>
-  createHash('sha256').update(verifier).digest('hex').slice(0, DIGEST_DIGITS);

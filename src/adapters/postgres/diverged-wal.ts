@@ -17,6 +17,7 @@ import { WAL_PAGE_HEADER } from '../../core/postgres/wal-layout';
 import { type TimelineRange } from '../../core/postgres/timelines';
 import { computeRecordEndLsn } from './wal-record';
 import { runPgWaldump } from './waldump';
+import { withOpenFile } from '../files/open-file';
 
 export interface DivergedWalSummary {
   /** False if some segments are missing, in which case the results are lower bounds. */
@@ -169,15 +170,12 @@ export async function writtenSegments(
 
 /** Reads `xlp_pageaddr` from the segment's first page header. Returns null if the file is truncated. */
 async function firstPageAddress(path: string, segmentBytes: number): Promise<bigint | null> {
-  const file = await open(path, 'r');
-  try {
+  return await withOpenFile(await open(path, 'r'), async (file) => {
     if ((await file.stat()).size < segmentBytes) return null;
     const { addressAt, addressBytes } = WAL_PAGE_HEADER;
     const { buffer } = await file.read(Buffer.alloc(addressBytes), 0, addressBytes, addressAt);
     return buffer.readBigUInt64LE();
-  } finally {
-    await file.close();
-  }
+  });
 }
 
 /**

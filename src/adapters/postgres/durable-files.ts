@@ -3,6 +3,7 @@ import { mkdir, open, readdir, readFile, rename, unlink } from 'node:fs/promises
 import { dirname, join } from 'node:path';
 import { fallbackIfNotFound } from '../files/missing';
 import { KeyedQueue } from '../keyed-queue';
+import { withOpenFile } from '../files/open-file';
 
 /**
  * Files that may already have been renamed into place, but whose parent directory has not been
@@ -16,10 +17,10 @@ const writes = new KeyedQueue();
  * Writes and syncs a temporary file, renames it atomically (rename(2)), and syncs the directory to
  * make the rename durable. Returns false without writing if the file already has this content.
  */
-export async function writeFileDurably(path: string, text: string, mode = 0o600): Promise<boolean> {
+export async function writeFileDurably(path: string, text: string): Promise<boolean> {
   return await writes.run(path, async () => {
     if ((await readTextFileIfExists(path)) === text && !unsyncedPaths.has(path)) return false;
-    await replaceFile(path, [text], mode);
+    await replaceFile(path, [text]);
     return true;
   });
 }
@@ -27,23 +28,16 @@ export async function writeFileDurably(path: string, text: string, mode = 0o600)
 type Pieces = Iterable<string | Uint8Array> | AsyncIterable<string>;
 
 /** Like `writeFileDurably`, for content that should not be held in memory in one piece. */
-export async function writeLargeFileDurably(
-  path: string,
-  pieces: Pieces,
-  mode = 0o600,
-): Promise<void> {
-  await writes.run(path, async () => await replaceFile(path, pieces, mode));
+export async function writeLargeFileDurably(path: string, pieces: Pieces): Promise<void> {
+  await writes.run(path, async () => await replaceFile(path, pieces));
 }
 
-async function replaceFile(path: string, pieces: Pieces, mode: number): Promise<void> {
+async function replaceFile(path: string, pieces: Pieces): Promise<void> {
   const temporary = `${path}.new`;
-  const file = await open(temporary, 'w', mode);
-  try {
+  await withOpenFile(await open(temporary, 'w', 0o600), async (file) => {
     for await (const piece of pieces) await file.writeFile(piece);
     await file.sync();
-  } finally {
-    await file.close();
-  }
+  });
   unsyncedPaths.add(path);
   await rename(temporary, path);
   await syncDirectory(dirname(path));
@@ -84,12 +78,7 @@ export async function syncDirectory(path: string): Promise<void> {
 
 /** Makes a file's content durable, but not its directory entry. */
 export async function syncFile(path: string): Promise<void> {
-  const file = await open(path, 'r');
-  try {
-    await file.sync();
-  } finally {
-    await file.close();
-  }
+  await withOpenFile(await open(path, 'r'), (file) => file.sync());
 }
 
 /** Returns the file's content, or null if it does not exist. */

@@ -153,20 +153,15 @@ export function explainQueryFailure(cause: string): ServerProblem {
   return { reason: 'NotAnswering', message };
 }
 
-export interface PostgresFailureContext {
-  /** The operation and its target, used as the message prefix. */
-  readonly attempted: string;
-  /** Fallback reason code if no known failure matches. */
-  readonly fallbackReason: Reason;
-}
-
 /**
  * Adds a reason code and a hint to an error. Aborts and already classified errors are returned
- * unchanged.
+ * unchanged. `attempted` names the operation and its target, and begins the message.
+ * `fallbackReason` is used if no known failure matches.
  */
 export function explainPostgresFailure(
   error: unknown,
-  { attempted, fallbackReason }: PostgresFailureContext,
+  attempted: string,
+  fallbackReason: Reason,
 ): unknown {
   if (error instanceof Error && error.name === 'AbortError') return error;
   if (error instanceof OperatingError && error.code !== 'ProgramFailed') return error;

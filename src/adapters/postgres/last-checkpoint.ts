@@ -4,12 +4,13 @@
  * shutdown. The offsets come from `ControlFileData` (catalog/pg_control.h) and are identical in all
  * versions listed below.
  */
-import { open } from 'node:fs/promises';
+import { open, type FileHandle } from 'node:fs/promises';
 import { endianness } from 'node:os';
 import { join } from 'node:path';
 import { formatLsn } from '../../core/postgres/lsn';
 import { type ControlData } from '../../core/model/protocol';
 import { readRecordEndLsn } from './wal-record';
+import { withOpenFile } from '../files/open-file';
 
 /**
  * The supported values of `pg_control_version`: 1300 for PostgreSQL 13 to 16, 1700 for PostgreSQL
@@ -30,7 +31,7 @@ export async function readLastCheckpoint(
   dataDirectory: string,
   segmentBytes: number,
 ): Promise<ControlData | null> {
-  const bytes = await readStart(join(dataDirectory, 'global/pg_control'));
+  const bytes = await withOpenFile(await open(join(dataDirectory, 'global/pg_control')), readStart);
   const version = bytes.readUInt32LE(AT.version);
   if (endianness() !== 'LE' || !VERSIONS.includes(version)) {
     throw new Error(`unsupported pg_control version ${version}`);
@@ -54,19 +55,11 @@ export async function readLastCheckpoint(
  * Reads the start of the file repeatedly until two consecutive reads match. This guards against a
  * torn read during a concurrent write.
  */
-async function readStart(path: string): Promise<Buffer> {
-  const file = await open(path);
-  try {
-    for (;;) {
-      const [once, again] = [await read(file), await read(file)];
-      if (once.equals(again)) return once;
-    }
-  } finally {
-    await file.close();
+async function readStart(file: FileHandle): Promise<Buffer> {
+  const read = async (): Promise<Buffer> =>
+    (await file.read(Buffer.alloc(BYTES), 0, BYTES, 0)).buffer;
+  for (;;) {
+    const [once, again] = [await read(), await read()];
+    if (once.equals(again)) return once;
   }
 }
-
-type File = Awaited<ReturnType<typeof open>>;
-
-const read = async (file: File): Promise<Buffer> =>
-  (await file.read(Buffer.alloc(BYTES), 0, BYTES, 0)).buffer;

@@ -43,10 +43,7 @@ export async function initDataDirectory(options: NewDataDirectoryOptions): Promi
       signal,
     });
   } catch (error) {
-    throw explainPostgresFailure(error, {
-      attempted: 'initdb failed',
-      fallbackReason: 'InitialiseFailed',
-    });
+    throw explainPostgresFailure(error, 'initdb failed', 'InitialiseFailed');
   }
 }
 
@@ -111,10 +108,11 @@ export async function cloneDataDirectory(
     );
     await mapping.moveIntoPlace();
   } catch (error) {
-    throw explainPostgresFailure(error, {
-      attempted: `could not clone from ${from.server} (${from.host}:${from.port})`,
-      fallbackReason: 'CloneFailed',
-    });
+    throw explainPostgresFailure(
+      error,
+      `could not clone from ${from.server} (${from.host}:${from.port})`,
+      'CloneFailed',
+    );
   } finally {
     watch.stop();
   }
@@ -132,9 +130,6 @@ export async function detectPostgresMajorVersion(binDirectory: string): Promise<
       `could not parse the PostgreSQL version: ${output}`,
     );
   } catch (error) {
-    throw explainPostgresFailure(error, {
-      attempted: 'could not run postgres --version',
-      fallbackReason: 'ProgramsMissing',
-    });
+    throw explainPostgresFailure(error, 'could not run postgres --version', 'ProgramsMissing');
   }
 }

@@ -146,9 +146,7 @@ function describeReplayBlocker({
   is_paused: isPaused,
   blocker,
 }: ObservedRow): Pick<StandbyReport, 'heldBy'> {
-  if (isPaused === true) {
-    return { heldBy: REPLAY_PAUSED };
-  }
+  if (isPaused === true) return { heldBy: REPLAY_PAUSED };
   if (blocker === null) return {};
   const query = blocker.query.replaceAll(/\s+/g, ' ').slice(0, QUERY_SHOWN_MAX);
   const description = `process ${blocker.pid} (user ${blocker.user}) is blocking WAL replay (${query})`;
@@ -162,35 +160,16 @@ export async function observeServerDetails(
   directory: string,
   provision: InitialDatabaseInfo | null,
 ): Promise<ServerDetails> {
-  const [row] = await connection.query<{
-    pending_restart: readonly string[];
-    slots: readonly PhysicalSlotInfo[];
-    logical_slots: readonly LogicalSlotReport[];
-    slot_copier: number | null;
-    lacks_slot_copier: boolean;
-    is_provided: boolean;
-    closed_databases: readonly string[];
-    connections: ClientConnectionCounts;
-    version: string;
-    has_lookup_database: boolean;
-  }>(SERVER_DETAILS_SQL, {
-    name: 'observe_rarely',
-    values: [provision?.database ?? '', provision?.owner ?? ''],
-    timeoutMs: TIMEOUT_MS,
-  });
+  const [row] = await connection.query<Required<Omit<ServerDetails, 'freeBytes'>>>(
+    SERVER_DETAILS_SQL,
+    {
+      name: 'observe_rarely',
+      values: [provision?.database ?? '', provision?.owner ?? ''],
+      timeoutMs: TIMEOUT_MS,
+    },
+  );
   if (row === undefined) throw new Error('the server status query returned no rows');
   const { bavail, bsize } = await statfs(directory);
-  return {
-    pendingRestart: row.pending_restart,
-    slots: row.slots,
-    logicalSlots: row.logical_slots,
-    slotCopier: row.slot_copier,
-    lacksSlotCopier: row.lacks_slot_copier,
-    freeBytes: bavail * bsize,
-    connections: row.connections,
-    version: row.version,
-    hasLookupDatabase: row.has_lookup_database,
-    closedDatabases: row.closed_databases,
-    ...(provision === null ? {} : { isProvided: row.is_provided }),
-  };
+  const { isProvided, ...details } = row;
+  return { ...details, freeBytes: bavail * bsize, ...(provision === null ? {} : { isProvided }) };
 }

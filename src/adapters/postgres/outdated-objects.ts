@@ -31,13 +31,7 @@ async function listOutdatedObjects(
   const features = listChangedFeatures(from, to);
   if (features.length === 0) return [];
   const values = [features, fileNumbers, nextOid];
-  const found = await queryEachDatabase<Omit<OutdatedObject, 'database'>>(
-    address,
-    OUTDATED_OBJECTS_SQL,
-    values,
-    onDatabase,
-  );
-  return found.map(({ database, row }) => ({ ...row, database }));
+  return await queryEachDatabase<OutdatedObject>(address, OUTDATED_OBJECTS_SQL, values, onDatabase);
 }
 
 export async function findOutdatedObjects(

@@ -148,8 +148,7 @@ export class Postmaster {
   }
 
   async isShuttingDown(): Promise<boolean> {
-    const lines = await this.#lockFile();
-    return Number(lines[0]) === this.pid && lines[STATUS_LINE - 1]?.trim() === 'stopping';
+    return (await this.#status()) === 'stopping';
   }
 
   /** Returns the lines of `postmaster.pid`, which may be left over from a previous process. */

@@ -76,12 +76,10 @@ export async function ensurePublications(
     );
     const databases = new Set([...notes, ...wanted].map(({ database }) => database));
     for (const database of databases) {
-      const tables = await reconcileDatabase({ ...address, database }, changes, {
-        wanted: wanted.filter((each) => each.database === database),
-        ownedNames: parseManagedPublications(
-          notes.find((each) => each.database === database)?.note ?? '[]',
-        ),
-      });
+      const declared = wanted.filter((each) => each.database === database);
+      const note = notes.find((each) => each.database === database)?.note ?? '[]';
+      const owned = parseManagedPublications(note);
+      const tables = await reconcileDatabase({ ...address, database }, changes, declared, owned);
       withoutIdentity.push(...tables);
     }
     return { problems: changes.problems, done: changes.done, withoutIdentity };
@@ -95,10 +93,8 @@ export async function ensurePublications(
 async function reconcileDatabase(
   address: LocalPostgresAddress & { readonly database: string },
   all: StatementRunner,
-  {
-    wanted,
-    ownedNames,
-  }: { readonly wanted: readonly PublicationSpec[]; readonly ownedNames: readonly string[] },
+  wanted: readonly PublicationSpec[],
+  ownedNames: readonly string[],
 ): Promise<readonly string[]> {
   const { database } = address;
   try {

@@ -18,10 +18,7 @@ export async function resetWal(
   try {
     await runProgram('pg_resetwal', ['-l', lowestName, '-D', directory], { binDirectory });
   } catch (error) {
-    throw explainPostgresFailure(error, {
-      attempted: 'could not start a new timeline',
-      fallbackReason: 'RecoveryFailed',
-    });
+    throw explainPostgresFailure(error, 'could not start a new timeline', 'RecoveryFailed');
   }
   await syncDirectory(join(directory, 'pg_wal'));
 }

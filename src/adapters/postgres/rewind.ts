@@ -66,19 +66,15 @@ export async function recoverInSingleUserMode(
   purpose = 'running pg_rewind',
 ): Promise<void> {
   await killLeftoverProcesses(directory);
+  const options = ['--single', ...SINGLE_USER_OPTIONS, ...KEEP_WAL_OPTIONS];
   try {
-    await runProgram(
-      'postgres',
-      ['--single', ...SINGLE_USER_OPTIONS, ...KEEP_WAL_OPTIONS, '-D', directory, 'template0'],
-      {
-        binDirectory,
-      },
-    );
+    await runProgram('postgres', [...options, '-D', directory, 'template0'], { binDirectory });
   } catch (error) {
-    throw explainPostgresFailure(error, {
-      attempted: `could not complete crash recovery before ${purpose}`,
-      fallbackReason: 'RecoveryFailed',
-    });
+    throw explainPostgresFailure(
+      error,
+      `could not complete crash recovery before ${purpose}`,
+      'RecoveryFailed',
+    );
   }
 }
 
@@ -120,8 +116,5 @@ function explained(outputLines: readonly string[], error: unknown, to: Upstream)
     .filter((detail) => detail != null);
   const detail = errorLines.length === 0 ? errorMessage(error) : errorLines.join('; ');
   const failure = new OperatingError('transient', 'ProgramFailed', detail, error);
-  return explainPostgresFailure(failure, {
-    attempted,
-    fallbackReason: 'RewindFailed',
-  }) as OperatingError;
+  return explainPostgresFailure(failure, attempted, 'RewindFailed') as OperatingError;
 }

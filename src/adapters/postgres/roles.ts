@@ -3,12 +3,11 @@
  * reverts any change to the attributes that standbys need. For the owner role, pgswarm sets the
  * initial password but never overwrites a password set by a user.
  */
-import { createHash } from 'node:crypto';
 import { ENDPOINT_ROLE, REPLICATION_ROLE } from '../../core/base/names';
 import { LOGIN_DISABLED_MARKER } from '../../core/databases/logins';
 import { type EndpointLogin } from '../keys';
 import { type LocalConnection } from './local-connection';
-import { verifierMatchesPassword, buildScramVerifier } from './scram';
+import { digestVerifier, verifierMatchesPassword, buildScramVerifier } from './scram';
 import {
   DATABASE_OWNER_SQL,
   HAS_SETTING_SQL,
@@ -20,7 +19,6 @@ import {
 } from './sql';
 
 const TIMEOUT_MS = 30_000;
-const DIGEST_DIGITS = 32;
 
 export interface DesiredRoles {
   readonly owner: string;
@@ -116,7 +114,11 @@ export async function ensureRoles(
     await ensureSettings(connection, replication, {
       [OWNER_VERIFIER_SETTING]: nextVerifierDigest(passwords.owner, verifier, lastVerifierDigest),
     });
-    await ensureDatabase(connection, database, owner);
+    // The owner of an existing database is not changed.
+    if (!(await has(connection, DATABASE_OWNER_SQL, database))) {
+      const create = `create database ${quotePgIdentifier(database)} owner ${quotePgIdentifier(owner)}`;
+      await run(connection, create);
+    }
   }
   if (endpoints !== undefined) await ensureEndpointRoles(connection, database, endpoints);
   return { isPasswordChanged: verifier === null && passwords.owner !== null };
@@ -133,7 +135,7 @@ function nextVerifierDigest(
   given: string | null,
 ): string {
   if (password === null) return LOGIN_DISABLED_MARKER;
-  return verifier === null ? (given ?? NONE) : digest(verifier);
+  return verifier === null ? (given ?? NONE) : digestVerifier(verifier);
 }
 
 interface DesiredOwner {
@@ -172,7 +174,7 @@ async function ensureOwner(
 const isSetByUser = (present: string | null, given: string | null): boolean =>
   given !== null &&
   given !== LOGIN_DISABLED_MARKER &&
-  (present === null || digest(present) !== given);
+  (present === null || digestVerifier(present) !== given);
 
 /**
  * Creates or updates the replication role. The password is left unchanged if `newPassword` is null.
@@ -193,9 +195,7 @@ async function ensureReplicationRole(
       `${verb} role ${quotePgIdentifier(REPLICATION_ROLE)} ${options}${password}`,
     );
   }
-  const missing = await connection.query<{ statement: string }>(MISSING_REPLICATION_GRANTS_SQL, {
-    timeoutMs: TIMEOUT_MS,
-  });
+  const missing = await run<{ statement: string }>(connection, MISSING_REPLICATION_GRANTS_SQL);
   for (const { statement } of missing) await run(connection, statement);
 }
 
@@ -217,19 +217,6 @@ async function ensureSettings(
   }
 }
 
-/** Creates the database if it is missing. The owner of an existing database is not changed. */
-async function ensureDatabase(
-  connection: LocalConnection,
-  database: string,
-  owner: string,
-): Promise<void> {
-  if (await has(connection, DATABASE_OWNER_SQL, database)) return;
-  await run(
-    connection,
-    `create database ${quotePgIdentifier(database)} owner ${quotePgIdentifier(owner)}`,
-  );
-}
-
 /**
  * Reconciles the endpoints' login roles. These roles can read all password verifiers in
  * `pg_authid`, so `pg_hba.conf` restricts them to the lookup databases and the cluster's network.
@@ -242,16 +229,18 @@ async function ensureEndpointRoles(
   const group = await find(connection, ENDPOINT_ROLE);
   if (group === undefined && logins.length === 0) return;
   if (group === undefined) await run(connection, `create role ${ENDPOINT_ROLE} nologin`);
-  const missing = await connection.query<{ statement: string }>(MISSING_ENDPOINT_GRANTS_SQL, {
-    values: [database],
-    timeoutMs: TIMEOUT_MS,
-  });
+  const missing = await run<{ statement: string }>(
+    connection,
+    MISSING_ENDPOINT_GRANTS_SQL,
+    database,
+  );
   for (const { statement } of missing) await run(connection, statement);
   for (const login of logins) await ensureEndpointLogin(connection, login);
-  const others = await connection.query<{ name: string }>(OBSOLETE_ENDPOINT_LOGINS_SQL, {
-    values: [logins.map(({ role }) => role)],
-    timeoutMs: TIMEOUT_MS,
-  });
+  const others = await run<{ name: string }>(
+    connection,
+    OBSOLETE_ENDPOINT_LOGINS_SQL,
+    logins.map(({ role }) => role),
+  );
   for (const { name } of others) await run(connection, `drop role ${quotePgIdentifier(name)}`);
 }
 
@@ -273,22 +262,14 @@ async function ensureEndpointLogin(
 const getRoleSetting = (role: RoleRow | undefined, name: string): string | null =>
   role?.settings.find((each) => each.startsWith(`${name}=`))?.slice(name.length + 1) ?? null;
 
-const digest = (verifier: string): string =>
-  createHash('sha256').update(verifier).digest('hex').slice(0, DIGEST_DIGITS);
+const find = async (connection: LocalConnection, name: string): Promise<RoleRow | undefined> =>
+  (await run<RoleRow>(connection, FIND_ROLE_SQL, name))[0];
 
-async function find(connection: LocalConnection, name: string): Promise<RoleRow | undefined> {
-  const [row] = await connection.query<RoleRow>(FIND_ROLE_SQL, {
-    values: [name],
-    timeoutMs: TIMEOUT_MS,
-  });
-  return row;
-}
+const has = async (connection: LocalConnection, text: string, name: string): Promise<boolean> =>
+  (await run(connection, text, name)).length > 0;
 
-async function has(connection: LocalConnection, text: string, name: string): Promise<boolean> {
-  const rows = await connection.query(text, { values: [name], timeoutMs: TIMEOUT_MS });
-  return rows.length > 0;
-}
-
-async function run(connection: LocalConnection, statement: string): Promise<void> {
-  await connection.query(statement, { timeoutMs: TIMEOUT_MS });
-}
+const run = <Row extends object>(
+  connection: LocalConnection,
+  text: string,
+  ...values: unknown[]
+): Promise<readonly Row[]> => connection.query<Row>(text, { values, timeoutMs: TIMEOUT_MS });

@@ -46,3 +46,7 @@ export function verifierMatchesPassword(stored: string | null, password: string)
     expected.length === stored.length && timingSafeEqual(Buffer.from(expected), Buffer.from(stored))
   );
 }
+
+/** The form in which a role setting records a verifier that pgswarm has set. */
+export const digestVerifier = (verifier: string): string =>
+  createHash('sha256').update(verifier).digest('hex').slice(0, 32);

@@ -70,16 +70,12 @@ export async function connectToDatabase<Session>(
   database: string,
   { open }: Pick<SessionFactory<Session>, 'open'>,
 ): Promise<Session> {
-  return await negotiate(kind, async (options) => await open({ database, options }));
-}
-
-async function negotiate<T>(kind: SessionKind, open: (options: string) => Promise<T>): Promise<T> {
   try {
-    return await open(buildSessionOptions(kind, version));
+    return await open({ database, options: buildSessionOptions(kind, version) });
   } catch (error) {
     const isOlder = error instanceof Error && UNKNOWN_PARAMETER.test(error.message);
     if (version === PRE_17_VERSION || !isOlder) throw error;
     version = PRE_17_VERSION;
-    return await open(buildSessionOptions(kind, version));
+    return await open({ database, options: buildSessionOptions(kind, version) });
   }
 }

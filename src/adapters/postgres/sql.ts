@@ -101,15 +101,15 @@ export const SERVER_DETAILS_SQL = `
 select
   -- Recovery target settings have no effect once the server is a primary.
   (select coalesce(json_agg(name order by name), '[]') from pg_settings
-    where pending_restart and name !~ '^recovery_target') as pending_restart,
+    where pending_restart and name !~ '^recovery_target') as "pendingRestart",
   exists (select from pg_database where datname = $1)
-    and exists (select from pg_authid where rolname = $2) as is_provided,
+    and exists (select from pg_authid where rolname = $2) as "isProvided",
   to_json(array(select datname::text from pg_database where not datallowconn and not datistemplate
-    order by oid limit 100)) as closed_databases,
+    order by oid limit 100)) as "closedDatabases",
   exists (select from pg_database, pg_roles
     where datname = '${PASSWORD_LOOKUP_DATABASE}' and rolname = '${ENDPOINT_ROLE}'
       and datallowconn and datconnlimit = -1
-      and has_database_privilege(pg_roles.oid, pg_database.oid, 'connect')) as has_lookup_database,
+      and has_database_privilege(pg_roles.oid, pg_database.oid, 'connect')) as "hasLookupDatabase",
   split_part(current_setting('server_version'), ' ', 1) as version,
   json_build_object(
     'used', (select count(*) from pg_stat_activity where backend_type = 'client backend'),
@@ -141,14 +141,14 @@ select
        'active', active,
        'confirmedLsn', confirmed_flush_lsn) order by slot_name), '[]')
      from pg_replication_slots slot, to_jsonb(slot) as columns
-    where slot_type = 'logical' and (not temporary or (columns ->> 'synced')::boolean)) as logical_slots,
+    where slot_type = 'logical' and (not temporary or (columns ->> 'synced')::boolean)) as "logicalSlots",
   (select pid from pg_stat_activity
     where backend_type = 'slotsync worker' and exists (
       select from pg_replication_slots slot
        where slot_type = 'logical' and temporary and (to_jsonb(slot) ->> 'synced')::boolean)
-    limit 1) as slot_copier,
+    limit 1) as "slotCopier",
   pg_is_in_recovery() and coalesce(current_setting('sync_replication_slots', true) = 'on', false)
-    and not exists (select from pg_stat_activity where backend_type = 'slotsync worker') as lacks_slot_copier`;
+    and not exists (select from pg_stat_activity where backend_type = 'slotsync worker') as "lacksSlotCopier"`;
 
 /**
  * Logs the snapshot that a standby needs to finish synchronizing logical slots (PostgreSQL 16+).

@@ -12,7 +12,7 @@ import { isInTimelineHistory, parseTimelineHistory } from '../../core/postgres/t
 import { readControlDataWithEndLsn, readControlFields } from './control-data';
 import { withLocalConnection, type LocalPostgresAddress } from './local-connection';
 import { readRecordEndLsn } from './wal-record';
-import { dumpTimelineRange } from './diverged-wal';
+import { type WalDumpSource, dumpTimelineRange } from './diverged-wal';
 
 const QUERY_TIMEOUT_MS = 2000;
 /**
@@ -93,11 +93,7 @@ async function listLaterSwitches(
  */
 async function findSwitchRecordEnd(
   { timeline, lsn }: TimelineSwitch,
-  source: {
-    readonly walDirectory: string;
-    readonly binDirectory: string;
-    readonly segmentBytes: number;
-  },
+  source: WalDumpSource,
 ): Promise<Lsn | null> {
   const lines: string[] = [];
   await dumpTimelineRange(

@@ -105,7 +105,7 @@ export interface SubscriberContext {
   readonly systemIdentifier: string;
 }
 
-type SubscriberIdentity = Omit<SubscriberContext, 'address' | 'binDirectory'>;
+type SubscriberIdentity = Pick<SubscriberContext, 'passfile' | 'cluster' | 'systemIdentifier'>;
 
 export interface DesiredSubscriptions {
   /** The subscriptions that came with data restored from another cluster. */
@@ -131,11 +131,6 @@ export interface EnsureSubscriptionsResult {
   readonly disabledByRestore: readonly DisabledSubscription[];
 }
 
-const querySubscriptions = async (
-  connection: LocalConnection,
-): Promise<readonly ObservedSubscription[]> =>
-  await queryRows<ObservedSubscription>(connection, SUBSCRIPTIONS);
-
 export async function ensureSubscriptions(
   context: SubscriberContext,
   wanted: DesiredSubscriptions,
@@ -143,17 +138,12 @@ export async function ensureSubscriptions(
   return await withLocalConnection(context.address, async (connection) => {
     const done: string[] = [];
     await writeSubscriptionPassfiles(context, wanted);
-    const present = await querySubscriptions(connection);
+    const present = await queryRows<ObservedSubscription>(connection, SUBSCRIPTIONS);
     const subscriptions: SubscriptionCheckResult[] = [];
     for (const spec of wanted.subscriptions) {
       const observed = present.find((each) => isSameSubscription(each, spec));
-      subscriptions.push(
-        buildReport(
-          spec,
-          observed,
-          await reconcileSubscription(context, wanted, { spec, observed, done }),
-        ),
-      );
+      const result = await reconcileSubscription(context, wanted, { spec, observed, done });
+      subscriptions.push(buildReport(spec, observed, result));
     }
     const problems: string[] = [];
     const { inherited = [] } = wanted;
@@ -196,50 +186,35 @@ export function subscriptionSlotName(
   return `${words.slice(0, SLOT_PREFIX_LENGTH_MAX)}_${digest.slice(0, SLOT_DIGITS)}`;
 }
 
-function buildDesiredSubscription(
-  subscriber: SubscriberIdentity,
-  spec: SubscriptionSpec,
-): Omit<DesiredSubscription, 'isSynchronous'> {
-  const { name, database, publications, from } = spec;
-  const slot = subscriptionSlotName(subscriber, spec);
-  const passfile = passfilePath(subscriber, slot);
-  const connection = renderPublisherConninfo(from, { ...subscriber, passfile, slot });
-  return { name, database, publications, slot, connection };
-}
-
 /**
  * Writes a password file for each subscription. This also runs on standbys so that replication
  * resumes immediately after a promotion. If a subscription is removed from the spec, the file is
  * kept until the subscription has been dropped.
  */
 export async function writeSubscriptionPassfiles(
-  context: Pick<SubscriberContext, 'passfile' | 'cluster' | 'systemIdentifier'>,
+  context: SubscriberIdentity,
   { subscriptions, passwordOf }: Pick<DesiredSubscriptions, 'subscriptions' | 'passwordOf'>,
 ): Promise<void> {
   for (const spec of subscriptions) {
     const password = passwordOf(spec.from.passwordSecret);
     if (password === null) continue;
-    await writeFileDurably(
-      passfilePath(context, subscriptionSlotName(context, spec)),
-      passwordLine(password),
-    );
+    await writeFileDurably(passfilePath(context, spec), passwordLine(password));
   }
 }
 
 /** Whether a subscription is waiting for its password file. See `apply-workers.ts`. */
 export async function isAnyPassfileMissing(
-  context: Pick<SubscriberContext, 'passfile' | 'cluster' | 'systemIdentifier'>,
+  context: SubscriberIdentity,
   subscriptions: readonly SubscriptionSpec[],
 ): Promise<boolean> {
   for (const spec of subscriptions) {
-    const path = passfilePath(context, subscriptionSlotName(context, spec));
-    if ((await readTextFileIfExists(path)) === null) return true;
+    if ((await readTextFileIfExists(passfilePath(context, spec))) === null) return true;
   }
   return false;
 }
 
-const passfilePath = ({ passfile }: Pick<SubscriberContext, 'passfile'>, slot: string): string =>
-  subscriptionPassfilePath(passfile, slot);
+const passfilePath = (context: SubscriberIdentity, id: SubscriptionId): string =>
+  subscriptionPassfilePath(context.passfile, subscriptionSlotName(context, id));
 
 /** Formats a password file entry (manual: "The Password File"). */
 const passwordLine = (password: string): string =>
@@ -285,8 +260,18 @@ async function reconcileSubscription(
   { isSynchronous, passwordOf, getRecentError, inherited = [] }: DesiredSubscriptions,
   { spec, observed, done }: ReconcileInput,
 ): Promise<ReconcileResult> {
-  const { name, from } = spec;
-  const wanted = { ...buildDesiredSubscription(context, spec), isSynchronous };
+  const { name, database, from } = spec;
+  const slot = subscriptionSlotName(context, spec);
+  const passfile = passfilePath(context, spec);
+  const connection = renderPublisherConninfo(from, { ...context, passfile, slot });
+  const wanted = {
+    name,
+    database,
+    publications: spec.publications,
+    slot,
+    connection,
+    isSynchronous,
+  };
   const foreign = describeUnmanagedSubscription(wanted, observed);
   if (foreign !== null) return { problem: foreign };
   if (passwordOf(from.passwordSecret) === null) {
@@ -349,11 +334,16 @@ async function applySubscriptionChange(
       observed === undefined || resumes
         ? null
         : detectSubscriptionStall(observed, { publisher, recentError });
-    const lag = publisher.slot === null ? {} : { lagBytes: publisher.slot.lagBytes };
+
     // A transient stall is hidden for a while, and must not hide a gap.
     const certain = gaps === null ? {} : { mayBeTransient: false };
     const problem = change.problem ?? gaps ?? describeSynchronousRisk(publisher);
-    return { ...(stall ?? { problem }), ...certain, tables, ...lag };
+    return {
+      ...(stall ?? { problem }),
+      ...certain,
+      tables,
+      lagBytes: publisher.slot?.lagBytes ?? null,
+    };
   });
 }
 
@@ -397,7 +387,7 @@ async function drop(
         context.binDirectory,
       );
       await runStatements(connection, buildDropSubscriptionStatements(seen, publisher), done);
-      await rm(passfilePath(context, slot), { force: true });
+      await rm(passfilePath(context, seen), { force: true });
       return null;
     });
   } catch (error) {

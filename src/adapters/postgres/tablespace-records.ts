@@ -98,7 +98,11 @@ function stripLocation(
 ): readonly Tablespace[] {
   if (!isCreate(record)) return [];
   const found = clearLocation(record);
-  writeRecord(segment, pieces, record);
+  let from = 0;
+  for (const { at, bytes } of pieces) {
+    record.copy(segment, at, from, from + bytes);
+    from += bytes;
+  }
   return found;
 }
 
@@ -152,14 +156,6 @@ function joinPieces(segment: Buffer, pieces: readonly Piece[], before?: Buffer):
   const [only] = parts;
   if (before === undefined && parts.length === 1 && only !== undefined) return only;
   return Buffer.concat([...(before === undefined ? [] : [before]), ...parts]);
-}
-
-function writeRecord(segment: Buffer, pieces: readonly Piece[], record: Buffer): void {
-  let from = 0;
-  for (const { at, bytes } of pieces) {
-    record.copy(segment, at, from, from + bytes);
-    from += bytes;
-  }
 }
 
 const hasRecordType = (record: Buffer, type: number): boolean =>

@@ -73,22 +73,21 @@ export async function verifyUpstreamAndCreateSlot(
   upstream: Upstream,
   password: string,
 ): Promise<void> {
-  await pRetry(() => reserveSlot(upstream, password), {
+  const config = replicationConfig(upstream, password);
+  await pRetry(() => withConnection(config, (client) => reserveSlot(client, upstream)), {
     ...retryEvery(ROLES_POLL_MS, ROLES_MAX_MS),
     shouldRetry: ({ error }) => (error as { code?: string }).code === INVALID_PASSWORD,
   });
 }
 
-async function reserveSlot(upstream: Upstream, password: string): Promise<void> {
-  await withConnection(replicationConfig(upstream, password), async (client) => {
-    await identify(client, upstream);
-    if (upstream.slot === null) return;
-    await client
-      .query(`CREATE_REPLICATION_SLOT ${upstream.slot} PHYSICAL RESERVE_WAL`)
-      .catch((error: unknown) => {
-        if ((error as { code?: string }).code !== DUPLICATE_OBJECT) throw error;
-      });
-  });
+async function reserveSlot(client: Client, upstream: Upstream): Promise<void> {
+  await identify(client, upstream);
+  if (upstream.slot === null) return;
+  await client
+    .query(`CREATE_REPLICATION_SLOT ${upstream.slot} PHYSICAL RESERVE_WAL`)
+    .catch((error: unknown) => {
+      if ((error as { code?: string }).code !== DUPLICATE_OBJECT) throw error;
+    });
 }
 
 /**
@@ -133,9 +132,8 @@ export async function findConnectableDatabase(
   upstream: Upstream,
   password: string,
 ): Promise<string> {
-  return await withConnection(databaseConfig(upstream, password), async (client) => {
-    return await Promise.resolve(client.database ?? '');
-  });
+  const config = databaseConfig(upstream, password);
+  return await withConnection(config, (client) => Promise.resolve(client.database ?? ''));
 }
 
 /** Returns the size in bytes of the upstream's databases and of its WAL. */
@@ -144,12 +142,8 @@ export async function queryUpstreamSize(
   password: string,
 ): Promise<UpstreamDiskUsage> {
   const config = { ...databaseConfig(upstream, password), ...LONG_QUERY_OPTIONS };
-  return await withConnection(config, async (client) => {
-    const { rows } = await client.query<{ data_bytes: string; wal_bytes: string }>(
-      UPSTREAM_SIZE_SQL,
-    );
-    return { dataBytes: Number(rows[0]?.data_bytes), walBytes: Number(rows[0]?.wal_bytes) };
-  });
+  const [row] = await query<{ data_bytes: string; wal_bytes: string }>(config, UPSTREAM_SIZE_SQL);
+  return { dataBytes: Number(row?.data_bytes), walBytes: Number(row?.wal_bytes) };
 }
 
 /** Returns the upstream's tablespace locations. */
@@ -157,10 +151,9 @@ export async function listUpstreamTablespaces(
   upstream: Upstream,
   password: string,
 ): Promise<readonly string[]> {
-  return await withConnection(databaseConfig(upstream, password), async (client) => {
-    const { rows } = await client.query<{ location: string }>(TABLESPACE_LOCATIONS_SQL);
-    return rows.map(({ location }) => location);
-  });
+  const config = databaseConfig(upstream, password);
+  const rows = await query<{ location: string }>(config, TABLESPACE_LOCATIONS_SQL);
+  return rows.map(({ location }) => location);
 }
 
 /** Whether the upstream has the WAL segment, on the given timeline or a later one. */
@@ -169,10 +162,9 @@ export async function upstreamHasSegment(
   password: string,
   segment: string,
 ): Promise<boolean> {
-  return await withConnection(databaseConfig(upstream, password), async (client) => {
-    const { rows } = await client.query<{ found: boolean }>(HAS_WAL_SEGMENT_SQL, [segment]);
-    return rows[0]?.found === true;
-  });
+  const config = databaseConfig(upstream, password);
+  const [row] = await query<{ found: boolean }>(config, HAS_WAL_SEGMENT_SQL, [segment]);
+  return row?.found === true;
 }
 
 /** Part of a WAL segment read from the upstream. */
@@ -199,16 +191,10 @@ export async function readUpstreamWal(
   { segment, offset, length }: Record<'offset' | 'length', number> & { readonly segment: string },
 ): Promise<UpstreamWalChunk | null> {
   const config = { ...databaseConfig(upstream, password), query_timeout: TIMEOUT_MS };
-  return await withConnection(config, async (client) => {
-    const { rows } = await client.query<{
-      endLsn: Lsn;
-      segment: string | null;
-      bytes: string | null;
-    }>(READ_WAL_SQL, [segment, offset, length]);
-    const [row] = rows;
-    if (row === undefined || row.segment === null || row.bytes === null) return null;
-    return { segment: row.segment, endLsn: row.endLsn, bytes: Buffer.from(row.bytes, 'base64') };
-  });
+  type Row = Record<'segment' | 'bytes', string | null> & { endLsn: Lsn };
+  const [row] = await query<Row>(config, READ_WAL_SQL, [segment, offset, length]);
+  if (row === undefined || row.segment === null || row.bytes === null) return null;
+  return { segment: row.segment, endLsn: row.endLsn, bytes: Buffer.from(row.bytes, 'base64') };
 }
 
 /** Makes the upstream switch to a new WAL segment. */
@@ -216,10 +202,7 @@ export async function switchUpstreamWal(
   upstream: Upstream,
   password: string,
 ): Promise<WalSwitchRow | null> {
-  return await withConnection(databaseConfig(upstream, password), async (client) => {
-    const { rows } = await client.query<WalSwitchRow>(SWITCH_WAL_SQL);
-    return rows[0] ?? null;
-  });
+  return (await query<WalSwitchRow>(databaseConfig(upstream, password), SWITCH_WAL_SQL))[0] ?? null;
 }
 
 /** Makes an idle upstream begin a new WAL segment. A switch alone does nothing if the current one is empty. */
@@ -300,6 +283,13 @@ function connectionTo(upstream: Upstream, password: string, applicationName: str
   };
 }
 
+const query = <Row extends object>(
+  config: ClientConfig,
+  text: string,
+  values?: unknown[],
+): Promise<Row[]> =>
+  withConnection(config, async (client) => (await client.query<Row>(text, values)).rows);
+
 async function withConnection<T>(
   config: ClientConfig,
   work: (client: Client) => Promise<T>,
@@ -341,7 +331,10 @@ async function identify(
   );
   const found = rows[0]?.systemid ?? 'unknown';
   if (rows[0] === undefined || found !== upstream.systemIdentifier) {
-    throw identifierMismatchError(upstream, found);
+    const message =
+      `${upstream.server} at ${upstream.host}:${upstream.port} belongs to a different database cluster: its ` +
+      `system identifier is ${found}, expected ${upstream.systemIdentifier}. No data was copied`;
+    throw new OperatingError('refused', 'UpstreamForeign', message);
   }
   return { timeline: rows[0].timeline, lsn: rows[0].xlogpos };
 }
@@ -349,13 +342,6 @@ async function identify(
 async function isStandby(client: Client): Promise<boolean> {
   const { rows } = await client.query<{ in_hot_standby: string }>('SHOW in_hot_standby');
   return rows[0]?.in_hot_standby === 'on';
-}
-
-function identifierMismatchError(upstream: Upstream, found: string): OperatingError {
-  const message =
-    `${upstream.server} at ${upstream.host}:${upstream.port} belongs to a different database cluster: its ` +
-    `system identifier is ${found}, expected ${upstream.systemIdentifier}. No data was copied`;
-  return new OperatingError('refused', 'UpstreamForeign', message);
 }
 
 function notPrimaryError({ server }: Upstream): OperatingError {

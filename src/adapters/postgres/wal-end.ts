@@ -8,6 +8,7 @@ import { open, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { locateLsn, type Lsn } from '../../core/postgres/lsn';
 import { WAL_PAGE_BYTES, WAL_PAGE_HEADER } from '../../core/postgres/wal-layout';
+import { withOpenFile } from '../files/open-file';
 
 const SEGMENT_NAME = /^([0-9A-F]{8})([0-9A-F]{8})([0-9A-F]{8})$/;
 const PAGE_BYTES = BigInt(WAL_PAGE_BYTES);
@@ -75,13 +76,11 @@ async function isWritten({ bytes, paths }: Segments, page: bigint): Promise<bool
   const path = paths.get(position / bytes);
   const file = path === undefined ? null : await open(path, 'r').catch(() => null);
   if (file === null) return false;
-  try {
+  return await withOpenFile(file, async () => {
     const { addressAt, addressBytes } = WAL_PAGE_HEADER;
     const offset = Number(position % bytes) + addressAt;
     const buffer = Buffer.alloc(addressBytes);
     const { bytesRead } = await file.read(buffer, 0, addressBytes, offset);
     return bytesRead === addressBytes && buffer.readBigUInt64LE() === position;
-  } finally {
-    await file.close();
-  }
+  });
 }

@@ -9,13 +9,10 @@ import {
 import { type Lsn, offsetInSegment } from '../../core/postgres/lsn';
 import { WAL_PAGE_BYTES, WAL_PAGE_HEADER } from '../../core/postgres/wal-layout';
 import { timelineHistoryFileName, parseTimelineHistory } from '../../core/postgres/timelines';
-import {
-  classifyWalPage,
-  type WalPageHeader,
-  type WalPageOrigin,
-} from '../../core/postgres/wal-page';
+import { classifyWalPage, type WalPageOrigin } from '../../core/postgres/wal-page';
 import { readTextFileIfExists, syncDirectory } from './durable-files';
 import { type ForkPoint } from '../../core/postgres/timelines';
+import { withOpenFile } from '../files/open-file';
 
 export interface WalDirectory {
   readonly path: string;
@@ -88,16 +85,14 @@ export async function zeroRestOfWalPage(
   segment: WalSegment,
   offset: number,
 ): Promise<void> {
-  await withSegment(wal, segment, 'r+', async (file) => {
-    const pageEnd = (Math.floor(offset / WAL_PAGE_BYTES) + 1) * WAL_PAGE_BYTES;
-    await file.write(Buffer.alloc(pageEnd - offset), 0, pageEnd - offset, offset);
-    await file.sync();
-  });
+  const pageEnd = (Math.floor(offset / WAL_PAGE_BYTES) + 1) * WAL_PAGE_BYTES;
+  await withSegment(wal, segment, 'r+', (file) => zeroDurably(file, offset, pageEnd));
 }
 
-/** Returns the WAL position of the segment's first byte. */
-const segmentStartBytes = ({ number }: WalSegment, segmentBytes: number): bigint =>
-  BigInt(number) * BigInt(segmentBytes);
+async function zeroDurably(file: FileHandle, from: number, to: number): Promise<void> {
+  await file.write(Buffer.alloc(to - from), 0, to - from, from);
+  await file.sync();
+}
 
 /** Lists the segments, sorted by timeline and then by position. */
 async function listSegments({ path, segmentBytes }: WalDirectory): Promise<readonly WalSegment[]> {
@@ -130,8 +125,7 @@ async function clearSegment(
       return null;
     }
     if (own === 0) return true;
-    await file.write(Buffer.alloc(wal.segmentBytes - next), 0, wal.segmentBytes - next, next);
-    await file.sync();
+    await zeroDurably(file, next, wal.segmentBytes);
     return false;
   });
   // Delete a segment that contains only stale pages. PostgreSQL recreates it when needed.
@@ -171,19 +165,16 @@ async function classifyPage(
   segment: WalSegment,
   { offset, sinceLsn, segmentBytes }: TimelineDirectory & { readonly offset: number },
 ): Promise<WalPageOrigin> {
-  const header = await readHeader(file, offset);
-  const address = segmentStartBytes(segment, segmentBytes) + BigInt(offset);
-  return header === null
-    ? 'empty'
-    : classifyWalPage(header, address, { timeline: segment.timeline, sinceLsn });
-}
-
-async function readHeader(file: FileHandle, offset: number): Promise<WalPageHeader | null> {
   const { timelineAt, addressAt, addressBytes } = WAL_PAGE_HEADER;
   const buffer = Buffer.alloc(addressAt + addressBytes);
   const { bytesRead } = await file.read(buffer, 0, buffer.length, offset);
-  if (bytesRead < buffer.length) return null;
-  return { timeline: buffer.readUInt32LE(timelineAt), address: buffer.readBigUInt64LE(addressAt) };
+  if (bytesRead < buffer.length) return 'empty';
+  const header = {
+    timeline: buffer.readUInt32LE(timelineAt),
+    address: buffer.readBigUInt64LE(addressAt),
+  };
+  const address = BigInt(segment.number) * BigInt(segmentBytes) + BigInt(offset);
+  return classifyWalPage(header, address, { timeline: segment.timeline, sinceLsn });
 }
 
 async function withSegment<T>(
@@ -193,11 +184,7 @@ async function withSegment<T>(
   work: (file: FileHandle) => Promise<T>,
 ): Promise<T> {
   const file = await open(join(path, formatSegmentName(segment, segmentBytes)), flags);
-  try {
-    return await work(file);
-  } finally {
-    await file.close();
-  }
+  return await withOpenFile(file, work);
 }
 
 /** Returns the forks whose segment is present only on the timeline that ends there, or on earlier ones. */
@@ -231,15 +218,7 @@ export async function truncateTimelineWal(
     if (offset <= 0) await rm(join(wal.path, formatSegmentName(segment, wal.segmentBytes)));
     else {
       await syncDirectory(wal.path);
-      await withSegment(wal, segment, 'r+', async (file) => {
-        await file.write(
-          Buffer.alloc(wal.segmentBytes - offset),
-          0,
-          wal.segmentBytes - offset,
-          offset,
-        );
-        await file.sync();
-      });
+      await withSegment(wal, segment, 'r+', (file) => zeroDurably(file, offset, wal.segmentBytes));
     }
   }
   await syncDirectory(wal.path);

@@ -15,6 +15,7 @@ import {
   WAL_RECORD_HEADER,
 } from '../../core/postgres/wal-layout';
 import { fallbackIfNotFound } from '../files/missing';
+import { withOpenFile } from '../files/open-file';
 
 export interface WalSegmentLayout {
   readonly timeline: number;
@@ -33,15 +34,13 @@ export async function readRecordEndLsn(
   const { offset } = locateLsn(start, place.segmentBytes);
   const file = await open(segment, 'r').catch(fallbackIfNotFound(null));
   if (file === null) return null;
-  try {
+  return await withOpenFile(file, async () => {
     const { lengthAt, lengthBytes } = WAL_RECORD_HEADER;
     const buffer = Buffer.alloc(lengthBytes);
     const { bytesRead } = await file.read(buffer, 0, lengthBytes, offset + lengthAt);
     const length = bytesRead === lengthBytes ? buffer.readUInt32LE() : 0;
     return length === 0 ? null : computeRecordEndLsn(start, length, place.segmentBytes);
-  } finally {
-    await file.close();
-  }
+  });
 }
 
 /** Returns the end LSN of a record that starts at `start` and is `length` bytes long. */

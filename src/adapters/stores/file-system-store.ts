@@ -17,6 +17,7 @@ import { type Reason } from '../../core/base/reasons';
 import { fallbackIfNotFound } from '../files/missing';
 import { syncDirectory } from '../postgres/durable-files';
 import { type ObjectListingEntry, type ObjectStore } from './object-store';
+import { withOpenFile } from '../files/open-file';
 
 export const TEMPORARY = /\.new-[0-9a-f-]+$/;
 /** A temporary file older than this is assumed to have been left behind by a crash. */
@@ -224,12 +225,10 @@ async function createFile(path: string, content: Buffer): Promise<void> {
   await mkdir(dirname(path), { recursive: true, mode: 0o700 });
   const file = await open(temporary, 'wx', 0o600);
   try {
-    try {
+    await withOpenFile(file, async () => {
       await file.writeFile(content);
       await file.sync();
-    } finally {
-      await file.close();
-    }
+    });
     await publish(temporary, path);
   } finally {
     await unlink(temporary).catch((error: unknown) => {

@@ -46,17 +46,13 @@ const KEY_TAG_DIGITS = 8;
 export class OffSiteRepository {
   readonly #store: ObjectStore;
   readonly #keys: readonly Buffer[];
-  readonly #keyTags: readonly string[];
+  /** The tag of the current key comes first. The names of the objects contain these tags too. */
+  readonly keyTags: readonly string[];
 
   constructor(store: ObjectStore, keys: readonly Buffer[]) {
     this.#store = store;
     this.#keys = keys;
-    this.#keyTags = keys.map((key) => computeEncryptionKeyId(key).slice(0, KEY_TAG_DIGITS));
-  }
-
-  /** The tag of the current key comes first. The names of the objects contain these tags too. */
-  get keyTags(): readonly string[] {
-    return this.#keyTags;
+    this.keyTags = keys.map((key) => computeEncryptionKeyId(key).slice(0, KEY_TAG_DIGITS));
   }
 
   get hasOldKeys(): boolean {
@@ -64,7 +60,7 @@ export class OffSiteRepository {
   }
 
   newRun(): string {
-    return `${this.#keyTags[0] ?? ''}${randomBytes(KEY_TAG_DIGITS / 2).toString('hex')}`;
+    return `${this.keyTags[0] ?? ''}${randomBytes(KEY_TAG_DIGITS / 2).toString('hex')}`;
   }
 
   /**
@@ -73,7 +69,7 @@ export class OffSiteRepository {
    * removed or because the data was uploaded by version 0.2.0.
    */
   keyOfRun(run: string): EncryptionKeyState | null {
-    const position = this.#keyTags.indexOf(run.slice(0, KEY_TAG_DIGITS));
+    const position = this.keyTags.indexOf(run.slice(0, KEY_TAG_DIGITS));
     if (position < 0) return null;
     return position === 0 ? 'current' : 'old';
   }

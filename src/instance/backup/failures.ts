@@ -139,7 +139,7 @@ export function explainBackupFailure(error: unknown, attempted: string): unknown
   const known = KNOWN_FAILURES.find(({ pattern }) => causes.some((line) => pattern.test(line)));
   if (known === undefined) {
     const failure = new OperatingError('transient', 'ProgramFailed', summary, error);
-    return explainPostgresFailure(failure, { attempted, fallbackReason: 'BackupFailed' });
+    return explainPostgresFailure(failure, attempted, 'BackupFailed');
   }
   const { kind, reason, hint } = known;
   return new OperatingError(kind, reason, `${attempted}: ${summary} (${hint})`, error);

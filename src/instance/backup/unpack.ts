@@ -114,7 +114,7 @@ export async function unpackBackupChain(
   } catch (error) {
     options.signal.throwIfAborted();
     if (error instanceof OperatingError && error.code === 'BackupDamaged') throw error;
-    throw explainPostgresFailure(error, { attempted, fallbackReason: 'UnpackFailed' });
+    throw explainPostgresFailure(error, attempted, 'UnpackFailed');
   }
 }
 

@@ -495,22 +495,13 @@ export class OffSiteSession {
     if (listing === this.#retained || retentionContext.timeline === null) return;
     const archive = await this.#currentArchive();
     const localIds = this.#localIds;
+    const inputs = { location, archive, localIds, retentionContext };
     if (listing !== this.#inspected.listing) {
-      const damage = inspectRetainedObjects({ location, archive, localIds, retentionContext });
-      this.#inspected = { listing, damage };
+      this.#inspected = { listing, damage: inspectRetainedObjects(inputs) };
     }
     if (deletions.isSuspended) return;
     const { incompleteIds, damagedIds } = this.#inspected.damage;
-    await applyOffSiteRetention({
-      location,
-      deletions,
-      archive,
-      localIds,
-      damagedIds,
-      retentionContext,
-      log: this.#options.log,
-      work,
-    });
+    await applyOffSiteRetention({ ...inputs, deletions, damagedIds, log: this.#options.log, work });
     const contents = this.#contents();
     const overlooked = await findOverlookedBackups(location, localIds, work);
     // A newer listing has not been inspected for damage yet.

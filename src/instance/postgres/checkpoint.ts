@@ -128,10 +128,11 @@ async function withConnection(
     await work(connection);
   } catch (error) {
     signal.throwIfAborted();
-    throw explainPostgresFailure(error, {
-      attempted: `could not run CHECKPOINT on ${environment.server}`,
-      fallbackReason: 'CheckpointFailed',
-    });
+    throw explainPostgresFailure(
+      error,
+      `could not run CHECKPOINT on ${environment.server}`,
+      'CheckpointFailed',
+    );
   } finally {
     signal.removeEventListener('abort', onAbort);
     connection.close();

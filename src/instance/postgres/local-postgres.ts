@@ -409,7 +409,7 @@ function explainLoggedError(
   fallbackReason: Reason,
 ): OperatingError {
   const error = new OperatingError('transient', 'ProgramFailed', detail);
-  return explainPostgresFailure(error, { attempted, fallbackReason }) as OperatingError;
+  return explainPostgresFailure(error, attempted, fallbackReason) as OperatingError;
 }
 
 async function aborted(signal: AbortSignal): Promise<void> {

@@ -39,7 +39,7 @@ export async function cloneFromUpstream(
   };
   const tablespaces = await inspectUpstream().catch((error: unknown) => {
     const attempted = `could not prepare to clone from ${from.server} (${from.host}:${from.port})`;
-    throw explainPostgresFailure(error, { attempted, fallbackReason: 'CloneFailed' });
+    throw explainPostgresFailure(error, attempted, 'CloneFailed');
   });
   const write = async (options: NewDataDirectoryOptions): Promise<void> => {
     const onProgress = (progress: string): void =>

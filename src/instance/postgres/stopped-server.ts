@@ -60,10 +60,11 @@ export class StoppedServer {
       this.report = { state: 'stopped', control, ...role };
     } catch (error) {
       this.isUnreadable = true;
-      throw explainPostgresFailure(error, {
-        attempted: "could not determine PostgreSQL's final LSN from pg_control and the WAL",
-        fallbackReason: 'ControlDataUnreadable',
-      });
+      throw explainPostgresFailure(
+        error,
+        "could not determine PostgreSQL's final LSN from pg_control and the WAL",
+        'ControlDataUnreadable',
+      );
     }
   }
 

@@ -300,6 +300,6 @@ async function queryUpstreamOrExplain(
   } catch (error) {
     const { server, host, port } = upstream;
     const attempted = `could not query upstream ${server} (${host}:${port})`;
-    throw explainPostgresFailure(error, { attempted, fallbackReason: 'UpstreamUnreachable' });
+    throw explainPostgresFailure(error, attempted, 'UpstreamUnreachable');
   }
 }

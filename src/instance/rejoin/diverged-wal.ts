@@ -8,7 +8,7 @@
  *         loss.json
  */
 import { createReadStream, createWriteStream } from 'node:fs';
-import { copyFile, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
+import { copyFile, mkdir, readdir, rename, rm, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
@@ -17,7 +17,7 @@ import {
   type DivergedWalSummary,
   type WalDumpSource,
 } from '../../adapters/postgres/diverged-wal';
-import { syncDirectory } from '../../adapters/postgres/durable-files';
+import { syncFile, syncDirectory } from '../../adapters/postgres/durable-files';
 import { listSegmentFiles, type SegmentFileUsage } from '../../core/backups/archive/wal-files';
 import {
   timelineRangesAfterFork,
@@ -162,17 +162,8 @@ async function copySegment(
     createReadStream(join(from, name), { end: usedBytes - 1 }),
     createWriteStream(target, { mode: 0o600 }),
   );
-  await syncFile(target, segmentBytes);
-}
-
-async function syncFile(path: string, size?: number): Promise<void> {
-  const file = await open(path, 'r+');
-  try {
-    if (size !== undefined) await file.truncate(size);
-    await file.sync();
-  } finally {
-    await file.close();
-  }
+  await truncate(target, segmentBytes);
+  await syncFile(target);
 }
 
 const isSame = (

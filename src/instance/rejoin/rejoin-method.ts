@@ -47,25 +47,12 @@ export interface RejoinContext {
   readonly failed: RejoinState['failed'];
 }
 
-/**
- * The rejoin methods, cheapest first. `obstacle` returns the reason why a method does not apply.
- */
-const REJOIN_METHODS: readonly {
-  readonly name: RejoinMethodName;
-  readonly obstacle: (facts: RejoinContext) => string | null;
-}[] = [
-  { name: 'start', obstacle: findStartObstacle },
-  { name: 'rewind', obstacle: findRewindObstacle },
-];
-
 export function chooseRejoinMethod(facts: RejoinContext): RejoinMethod {
-  const reasons: string[] = [];
-  for (const { name, obstacle } of REJOIN_METHODS) {
-    const reason = obstacle(facts) ?? facts.failed[name] ?? null;
-    if (reason === null) return { name, because: reasons.join('; ') };
-    if (!reasons.includes(reason)) reasons.push(reason);
-  }
-  return { name: 'reclone', because: reasons.join('; ') };
+  const againstStart = findStartObstacle(facts) ?? facts.failed.start;
+  if (againstStart === undefined) return { name: 'start', because: '' };
+  const againstRewind = findRewindObstacle(facts) ?? facts.failed.rewind;
+  if (againstRewind === undefined) return { name: 'rewind', because: againstStart };
+  return { name: 'reclone', because: [...new Set([againstStart, againstRewind])].join('; ') };
 }
 
 /** Returns the rejoin state for this upstream, starting afresh if the upstream has changed. */

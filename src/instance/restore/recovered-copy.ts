@@ -58,7 +58,7 @@ export async function withRecoveredCopy(
   } catch (error) {
     copy.signal.throwIfAborted();
     const attempted = 'could not restore the backup into a temporary server';
-    const explained = explainPostgresFailure(error, { attempted, fallbackReason });
+    const explained = explainPostgresFailure(error, attempted, fallbackReason);
     return { ...outcome, problem: outcome.problem ?? toRecoveryProblem(explained, fallbackReason) };
   } finally {
     await server.remove();

@@ -357,10 +357,11 @@ export class ScratchServer {
     const recovery = evaluateRecovery(observation);
     if (recovery.problem?.reason !== 'RecoveryFailed') return recovery;
     const failure = new OperatingError('transient', 'ProgramFailed', recovery.problem.message);
-    const explained = explainPostgresFailure(failure, {
-      attempted: 'could not replay WAL on the restored copy',
-      fallbackReason: 'RecoveryFailed',
-    }) as OperatingError;
+    const explained = explainPostgresFailure(
+      failure,
+      'could not replay WAL on the restored copy',
+      'RecoveryFailed',
+    ) as OperatingError;
     const { code: reason, message } = explained;
     return { ...recovery, message, problem: { reason, message } };
   }

@@ -74,10 +74,7 @@ describe('a PostgreSQL error', () => {
   for (const { words, reason } of rows) {
     it(`is ${reason}: ${words}`, () => {
       const error = new OperatingError('transient', 'ProgramFailed', words);
-      const explained = explainPostgresFailure(error, {
-        attempted: 'x',
-        fallbackReason: 'StartFailed',
-      });
+      const explained = explainPostgresFailure(error, 'x', 'StartFailed');
       expect(explained).to.have.property('code', reason);
     });
   }
@@ -86,16 +83,14 @@ describe('a PostgreSQL error', () => {
     const error = new Error(
       'could not write lock file "/run/pgswarm/.s.PGSQL.5432.lock": No space left on device',
     );
-    expect(explainPostgresFailure(error, { attempted: 'x', fallbackReason: 'StartFailed' }))
+    expect(explainPostgresFailure(error, 'x', 'StartFailed'))
       .to.have.property('message')
       .that.includes("Docker's root directory");
   });
 
   it('is returned unchanged if it is an abort', () => {
     const error = new DOMException('aborted', 'AbortError');
-    expect(
-      explainPostgresFailure(error, { attempted: 'x', fallbackReason: 'y' as Reason }),
-    ).to.equal(error);
+    expect(explainPostgresFailure(error, 'x', 'y' as Reason)).to.equal(error);
   });
 });
 
