@@ -23,6 +23,7 @@ import { reconcileDeclaredObjects } from '../../src/adapters/postgres/declared-o
 import { deriveRolePassword } from '../../src/adapters/keys';
 import { Client } from 'pg';
 import { RunState } from '../../src/instance/run-state';
+import { UNNAMED_CLUSTER } from './support/declaring-cluster';
 
 const role = (name: string, more: Partial<RoleSpec> = {}): RoleSpec => ({
   ...{ name, password: 'generated', memberOf: [], connectionLimit: -1, settings: {} },
@@ -169,7 +170,7 @@ describe('the record of declared objects', () => {
     const dropWatch = new Map<number, string>();
     const reported = async (): Promise<unknown> => {
       const objects = { roles: [], databases: [SHOP], passwordOf: String, dropWatch };
-      const more = { ...objects, binDirectory: binDirectory! };
+      const more = { ...objects, cluster: UNNAMED_CLUSTER, binDirectory: binDirectory! };
       return (await reconcileDeclaredObjects(server.address, more)).missingDatabases;
     };
     const switchWal = (): void => void server.sql('select pg_current_xact_id(), pg_switch_wal()');

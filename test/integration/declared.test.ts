@@ -9,6 +9,7 @@ import { verifierMatchesPassword } from '../../src/adapters/postgres/scram';
 import { type DatabaseSpec, type RoleSpec } from '../../src/core/model/spec/spec';
 import { BareServer } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';
+import { UNNAMED_CLUSTER } from './support/declaring-cluster';
 
 const role = (name: string, more: Partial<RoleSpec> = {}): RoleSpec => ({
   name,
@@ -45,6 +46,7 @@ describe('declared roles and databases', () => {
       roles,
       databases,
       passwordOf: (name) => `${name} ${key}`,
+      cluster: UNNAMED_CLUSTER,
     });
   const passwordOf = (name: string): string =>
     server.sql(`select rolpassword from pg_authid where rolname = '${name}'`);

@@ -23,8 +23,9 @@ export class GitBlobReader {
 
   push(part: Buffer): void {
     let rest = part;
-    while (rest.length > 0)
+    while (rest.length > 0) {
       rest = this.#blob === null ? this.#head(rest) : this.#body(this.#blob, rest);
+    }
   }
 
   #head(part: Buffer): Buffer {

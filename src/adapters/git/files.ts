@@ -53,11 +53,10 @@ export class GitFileCache {
       ({ mode, path }) => mode !== LINK_MODE || ours.has(path),
     );
     await this.#read(entries, ours, signal);
-    const files = entries.flatMap((entry): ParsedGitFile[] => {
+    return entries.flatMap((entry): ParsedGitFile[] => {
       const content = this.#cache.get(cacheKey(entry, ours));
       return content == null ? [] : [{ ...entry, ...content }];
     });
-    return files;
   }
 
   async #read(

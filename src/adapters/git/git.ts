@@ -6,6 +6,7 @@ import { spawn } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { OperatingError } from '../../core/base/errors';
 import { classifyGitError } from './failures';
+import { killProcessGroup } from '../child-process/process-group';
 
 export interface GitOptions {
   readonly environment: Readonly<Record<string, string>>;
@@ -60,6 +61,7 @@ async function run(
   const output: Buffer[] = [];
   let bytes = 0;
   let stderr = '';
+  // Kill the entire process group, including ssh and git's helper processes.
   const end = (): void => killProcessGroup(child.pid);
   const signal = AbortSignal.any([options.signal, timeout]);
   signal.addEventListener('abort', end, { once: true });
@@ -96,19 +98,10 @@ async function run(
       'the output exceeded 64 MB because the repository is too large',
     );
   }
-  if (expectedStatuses.includes(status))
+  if (expectedStatuses.includes(status)) {
     return { status, output: Buffer.concat(output).toString('utf8') };
-  throw classifyGitError(command, stderr.trim() || `the process exited with status ${status}`);
-}
-
-/** Kills the entire process group, including ssh and git's helper processes. */
-function killProcessGroup(pid: number | undefined): void {
-  try {
-    if (pid !== undefined) process.kill(-pid, 'SIGKILL');
-  } catch (error) {
-    // ESRCH means that the processes have already exited.
-    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
   }
+  throw classifyGitError(command, stderr.trim() || `the process exited with status ${status}`);
 }
 
 /** Makes the OOM killer choose git instead of the operator if a repository is too large. */

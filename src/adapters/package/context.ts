@@ -1,7 +1,7 @@
 /** Assembles the Docker build context for an image: the Dockerfile and the files it copies. */
 import { existsSync, readFileSync } from 'node:fs';
 import { readdir, readFile, stat } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { type Readable } from 'node:stream';
 import { type PackageLocation } from '../../core/swarm/images/modules';
 import {
@@ -12,6 +12,7 @@ import { OperatingError } from '../../core/base/errors';
 import { createTarStream, type TarEntry } from '../files/tar';
 import { PACKAGE_DIRECTORY } from '../version';
 import { listInstalledPackages } from './modules';
+import { parentDirectories } from '../files/parents';
 
 export interface InstalledPackageLayout {
   /** Root directory of the package. */
@@ -70,7 +71,8 @@ async function* generateTarEntries(parts: readonly BuildContextEntry[]): AsyncGe
     for await (const file of files) {
       // Add explicit entries for parent directories, so that their permissions do not depend on
       // Docker's defaults.
-      for (const path of parentDirectories(file.path).filter((each) => !directories.has(each))) {
+      for (const path of parentDirectories(file.path).toReversed()) {
+        if (directories.has(path)) continue;
         directories.add(path);
         yield { path, content: null, mode: 0o755, modifiedAt: FIXED_MTIME };
       }
@@ -82,12 +84,6 @@ async function* generateTarEntries(parts: readonly BuildContextEntry[]): AsyncGe
 
 /** A fixed modification time makes the archive independent of when the files were installed. */
 const FIXED_MTIME = new Date(0);
-
-/** Returns the parent directories of `path`, outermost first. */
-function parentDirectories(path: string): readonly string[] {
-  const folder = dirname(path);
-  return folder === '.' ? [] : [...parentDirectories(folder), folder];
-}
 
 /**
  * Excludes source maps, native add-ons built for this machine, and nested `node_modules`, whose

@@ -38,7 +38,7 @@ export interface DeclaredDatabaseObjects extends DropSearchOptions {
    * were not derived from this cluster's keys.
    */
   readonly keepsPasswords?: boolean;
-  readonly cluster?: DeclaringCluster;
+  readonly cluster: DeclaringCluster;
 }
 
 export interface ObjectReconciliationResult {
@@ -54,14 +54,6 @@ export interface ObjectReconciliationResult {
   readonly missingDatabases?: readonly MissingDatabase[];
   readonly leftoverRoles?: readonly string[];
 }
-
-const UNNAMED_CLUSTER: DeclaringCluster = {
-  id: '',
-  generation: 0,
-  owner: 'postgres',
-  database: 'postgres',
-  hasInheritedData: false,
-};
 
 /** Role setting that stores a digest of the password verifier set by pgswarm. */
 const VERIFIER_SETTING = 'pgswarm.verifier';
@@ -80,7 +72,7 @@ export async function reconcileDeclaredObjects(
   address: LocalPostgresAddress,
   objects: DeclaredDatabaseObjects,
 ): Promise<ObjectReconciliationResult> {
-  const { roles, passwordOf, keepsPasswords = false, cluster = UNNAMED_CLUSTER } = objects;
+  const { roles, passwordOf, keepsPasswords = false, cluster } = objects;
   return await withLocalConnection(address, async (connection) => {
     const changes = new StatementRunner(connection);
     const passwordsChanged: string[] = [];

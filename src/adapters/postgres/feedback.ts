@@ -5,9 +5,9 @@
  * (manual: "Streaming Replication Protocol"). The slot's position and retained WAL are unaffected,
  * even if the operation is interrupted.
  */
-import { Client, type Connection } from 'pg';
-import { COLUMN_TYPE_PARSERS } from './column-types';
+import { type Client, type Connection } from 'pg';
 import { type LocalPostgresAddress } from './local-connection';
+import { disconnect, connectClient } from './session';
 
 const TIMEOUT_MS = 5000;
 const REPLY_TIME_AT = 1;
@@ -30,24 +30,20 @@ export async function clearSlotXmins(
   address: LocalPostgresAddress,
   slots: readonly string[],
 ): Promise<void> {
-  const client = new Client({
+  const client = await connectClient({
     host: address.socketDirectory,
     port: address.port,
     user: 'postgres',
     application_name: 'pgswarm',
     connectionTimeoutMillis: TIMEOUT_MS,
     query_timeout: TIMEOUT_MS,
-    types: COLUMN_TYPE_PARSERS,
     // The spread is required, because the type declarations of pg lack this option.
     ...{ replication: 'true' },
   });
-  client.on('error', () => undefined);
   try {
-    await client.connect();
     for (const slot of slots) await release(client, slot);
   } finally {
-    // Do not wait for the connection to close.
-    void client.end().catch(() => undefined);
+    disconnect(client);
   }
 }
 

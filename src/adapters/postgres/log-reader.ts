@@ -11,8 +11,6 @@ const PARTS_WAIT_MS = 20;
 /** Log text is truncated to this length, because a statement can be megabytes long. */
 const TEXT_LENGTH_MAX = 8000;
 
-type MutableEntry = { -readonly [K in keyof LogEntry]: LogEntry[K] };
-
 /**
  * Emits each message with its DETAIL, HINT, CONTEXT and STATEMENT as fields. PostgreSQL writes a
  * message in one piece, so a line from a different process ends the current message.
@@ -20,7 +18,7 @@ type MutableEntry = { -readonly [K in keyof LogEntry]: LogEntry[K] };
 export class LogReader {
   readonly #onEntry: (entry: LogEntry) => void;
   readonly #onMessage: (entry: LogEntry) => void;
-  #entry: MutableEntry | null = null;
+  #entry: LogEntry | null = null;
   #pid: string | null = null;
   /**
    * The field that continuation lines are appended to, or null to append them to the main message.
@@ -48,8 +46,9 @@ export class LogReader {
   read(line: string): void {
     if (line.trim() === '') return;
     const parsed = parseLogLine(line);
-    if (this.#entry === null || !this.#belongs(parsed)) this.#begin(parsed);
-    else this.#append(parsed);
+    const isOtherProcess = parsed.kind === 'part' && parsed.pid !== this.#pid;
+    if (this.#entry === null || parsed.kind === 'message' || isOtherProcess) this.#begin(parsed);
+    else this.#entry = this.#append(this.#entry, parsed);
     this.#timer ??= setTimeout(() => this.flush(), PARTS_WAIT_MS);
   }
 
@@ -62,17 +61,12 @@ export class LogReader {
     if (entry !== null) this.#onEntry(entry);
   }
 
-  #belongs(line: LogLine): boolean {
-    if (line.kind === 'message') return false;
-    return line.kind === 'continuation' || line.pid === this.#pid;
-  }
-
   #begin(line: LogLine): void {
     this.flush();
     this.#part = null;
     if (line.kind === 'message') {
       this.#pid = line.pid;
-      this.#entry = { ...line.entry };
+      this.#entry = line.entry;
       this.#onMessage(line.entry);
       return;
     }
@@ -80,17 +74,13 @@ export class LogReader {
     this.#entry = { severity: 'info', level: 'LOG', message: line.text, fields: {} };
   }
 
-  #append(line: LogLine): void {
-    if (this.#entry === null || line.kind === 'message') return;
+  #append(entry: LogEntry, line: Exclude<LogLine, { kind: 'message' }>): LogEntry {
     if (line.kind === 'part') this.#part = line.name;
-    const { fields, message } = this.#entry;
-    if (this.#part === null) {
-      this.#entry.message = truncate(`${message}\n${line.text}`);
-      return;
-    }
+    const { fields, message } = entry;
+    if (this.#part === null) return { ...entry, message: truncate(`${message}\n${line.text}`) };
     const before = fields[this.#part];
     const text = before === undefined ? line.text : `${before}\n${line.text}`;
-    this.#entry.fields = { ...fields, [this.#part]: truncate(text) };
+    return { ...entry, fields: { ...fields, [this.#part]: truncate(text) } };
   }
 }
 

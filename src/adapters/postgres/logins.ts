@@ -72,13 +72,11 @@ export async function ensureLoginRoles(
           verifier: () => buildScramVerifier(password),
         });
         problem ??= change.problem;
+        let after = observed;
         if (change.statements.length > 0) {
-          await ask('begin');
-          for (const statement of change.statements) await ask(statement);
-          await ask('commit');
+          for (const statement of ['begin', ...change.statements, 'commit']) await ask(statement);
+          after = await ask<RoleWithVerifier>(LIST_ROLES_SQL);
         }
-        const after =
-          change.statements.length > 0 ? await ask<RoleWithVerifier>(LIST_ROLES_SQL) : observed;
         const { verifier = null } = after.find(({ name }) => name === loginName(role, login)) ?? {};
         if (verifierMatchesPassword(verifier, password)) unconfirmed.delete(role);
       }

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { OperatingError } from '../../core/base/errors';
 import { spawnChild } from '../child-process/spawn';
 import { type Readable, type Writable } from 'node:stream';
+import { killProcessGroup } from '../child-process/process-group';
 
 export interface ProgramOptions {
   /** Directory of the PostgreSQL binaries. If empty, PATH is searched. */
@@ -76,13 +77,8 @@ export async function runProgram(
   });
   // Kill the process group, because pg_basebackup forks a WAL streamer and initdb runs postgres.
   const end = (): void => {
-    try {
-      if (child.pid === undefined) child.once('spawn', end);
-      else process.kill(-child.pid, 'SIGKILL');
-    } catch (error) {
-      // ESRCH means that the processes have already exited.
-      if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
-    }
+    if (child.pid === undefined) child.once('spawn', end);
+    else killProcessGroup(child.pid);
   };
   options.signal?.addEventListener('abort', end, { once: true });
   // A write fails only if the program has exited, which its status explains.

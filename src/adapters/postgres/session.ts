@@ -2,9 +2,10 @@
  * Opens sessions with pgswarm's settings. Falls back to a different database if users have dropped
  * or renamed `postgres`, or disallowed connections to it.
  */
-import { type Client } from 'pg';
+import { Client, type ClientConfig } from 'pg';
 import { buildSessionOptions, type SessionKind } from '../../core/postgres/session';
 import { FALLBACK_DATABASE_SQL } from './sql';
+import { COLUMN_TYPE_PARSERS } from './column-types';
 
 export interface ConnectionTarget {
   readonly database: string;
@@ -78,4 +79,21 @@ export async function connectToDatabase<Session>(
     version = PRE_17_VERSION;
     return await open({ database, options: buildSessionOptions(kind, version) });
   }
+}
+
+export async function connectClient(config: ClientConfig): Promise<Client> {
+  const client = new Client({ ...config, types: COLUMN_TYPE_PARSERS });
+  client.on('error', () => undefined);
+  try {
+    await client.connect();
+    return client;
+  } catch (error) {
+    disconnect(client);
+    throw error;
+  }
+}
+
+/** Closes the connection without waiting. */
+export function disconnect(client: Client): void {
+  void client.end().catch(() => undefined);
 }

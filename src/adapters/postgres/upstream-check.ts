@@ -1,11 +1,10 @@
 /** Checks an upstream before this server streams from it or clones it. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Client, type ClientConfig } from 'pg';
+import { type Client, type ClientConfig } from 'pg';
 import pRetry from 'p-retry';
 import { OperatingError } from '../../core/base/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import { REPLICATION_ROLE } from '../../core/base/names';
-import { COLUMN_TYPE_PARSERS } from './column-types';
 import { CLONE_APPLICATION_NAME, SWITCH_WAL_SQL, type WalSwitchRow } from './sql';
 import {
   timelineHistoryFileName,
@@ -14,7 +13,7 @@ import {
 } from '../../core/postgres/timelines';
 import { type Upstream } from '../../core/postgres/replication-types';
 import { retryEvery } from '../retry';
-import { connectWithFallback, type ConnectionTarget } from './session';
+import { disconnect, connectClient, connectWithFallback } from './session';
 import {
   CHECKPOINT_TIMELINE_SQL,
   HAS_WAL_SEGMENT_SQL,
@@ -295,7 +294,7 @@ async function withConnection<T>(
   work: (client: Client) => Promise<T>,
 ): Promise<T> {
   const { client } = await connectWithFallback('replication', {
-    open: async (target) => ({ client: await connect({ ...config, ...target }) }),
+    open: async (target) => ({ client: await connectClient({ ...config, ...target }) }),
     close: (session) => disconnect(session.client),
   });
   try {
@@ -303,23 +302,6 @@ async function withConnection<T>(
   } finally {
     disconnect(client);
   }
-}
-
-async function connect(config: ClientConfig & ConnectionTarget): Promise<Client> {
-  const client = new Client({ ...config, types: COLUMN_TYPE_PARSERS });
-  client.on('error', () => undefined);
-  try {
-    await client.connect();
-    return client;
-  } catch (error) {
-    disconnect(client);
-    throw error;
-  }
-}
-
-/** Closes the connection without waiting. */
-function disconnect(client: Client): void {
-  void client.end().catch(() => undefined);
 }
 
 async function identify(

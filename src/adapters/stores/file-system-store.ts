@@ -18,6 +18,7 @@ import { fallbackIfNotFound } from '../files/missing';
 import { syncDirectory } from '../postgres/durable-files';
 import { type ObjectListingEntry, type ObjectStore } from './object-store';
 import { withOpenFile } from '../files/open-file';
+import { parentDirectories } from '../files/parents';
 
 export const TEMPORARY = /\.new-[0-9a-f-]+$/;
 /** A temporary file older than this is assumed to have been left behind by a crash. */
@@ -198,12 +199,6 @@ function diagnose(code: string): readonly [reason: Reason, hint: string] {
     ];
   }
   return ['RemoteFailed', 'Check that the volume is mounted correctly'];
-}
-
-/** Returns an object's parent directories, innermost first, excluding the store's root. */
-export function parentDirectories(name: string): readonly string[] {
-  const parent = dirname(name);
-  return ['.', '/'].includes(parent) ? [] : [parent, ...parentDirectories(parent)];
 }
 
 /**

@@ -87,17 +87,15 @@ export class S3Store implements ObjectStore {
           { ...query, ...cursor },
           { abortSignal: signal },
         );
-        const keys = (page.Contents ?? []).map(({ Key = '' }) => Key);
-        if (!keys.every((key) => key.startsWith(query.Prefix))) {
+        const { Contents = [] } = page;
+        if (!Contents.every(({ Key = '' }) => Key.startsWith(query.Prefix))) {
           throw new InvalidResponseError('the listing contains keys outside the requested prefix');
         }
         return {
-          objects: keys.map((key, at) => ({
-            name: detach(key.slice(this.#prefix.length)),
-            bytes: page.Contents?.[at]?.Size,
-            ...(ARCHIVAL_CLASSES.has(page.Contents?.[at]?.StorageClass)
-              ? { mayBeArchived: true as const }
-              : {}),
+          objects: Contents.map(({ Key = '', Size, StorageClass }) => ({
+            name: detach(Key.slice(this.#prefix.length)),
+            bytes: Size,
+            ...(ARCHIVAL_CLASSES.has(StorageClass) ? { mayBeArchived: true as const } : {}),
           })),
           next: nextCursor(page, visited),
         };

@@ -9,10 +9,11 @@ import { errorMessage, OperatingError } from '../../core/base/errors';
 import { type OffSiteCredentials } from '../../core/backups/off-site/secret';
 import { type SftpLocation } from '../../core/model/types/off-site';
 import { type Reason } from '../../core/base/reasons';
-import { ABANDONED_AFTER_MS, parentDirectories, TEMPORARY } from './file-system-store';
+import { ABANDONED_AFTER_MS, TEMPORARY } from './file-system-store';
 import { missingCredentialsError, type ObjectListingEntry, type ObjectStore } from './object-store';
 import { SftpConnection, type SftpLogin } from './sftp-connection';
 import { PrivateKeyAgent } from './sftp-key';
+import { parentDirectories } from '../files/parents';
 
 /** Status codes of version 3 of the protocol, which reports a full disk only as `failure`. */
 const STATUS = { end: 1, missing: 2, denied: 3, failure: 4, unsupported: 8 };
