@@ -202,7 +202,9 @@ describe('the recovery file', function () {
     expect(getEnvVariable(docker.spec!, 'PGSWARM_PAGE_SALT')).to.have.length(36);
     const records = await store.list();
     expect(records.map(({ name }) => name)).to.deep.equal(['pgswarm.orders.identity']);
-    expect(records[0]!.value).to.deep.include({ ...IDENTITY, recovery: { formerBootstrap: null } });
+    const identity = records[0]!.value as ClusterIdentity;
+    expect({ ...identity, recovery: null }).to.deep.equal(IDENTITY);
+    expect(identity.recovery?.formerBootstrap?.restore?.remoteOf).to.equal('ancestor');
   });
 
   it('changes nothing if the passphrase, the file or the root key is wrong', async () => {

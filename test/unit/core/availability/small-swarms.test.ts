@@ -13,7 +13,7 @@ import { isPairOnOnlyManagers } from '../../../../src/core/availability/failover
 import { type ClusterSnapshot } from '../../../../src/core/model/situation';
 import { buildClusterView } from '../../../../src/core/reconcile/build-view';
 import { computeReliabilityEstimates } from '../../../../src/core/reporting/what-if/expectations';
-import { decodeStateRecord } from '../../../../src/adapters/stored/state-record';
+import { decodeStateRecord, encodeStateRecord } from '../../../../src/adapters/stored/state-record';
 import {
   findCriticalNodes,
   plannedLayout,
@@ -108,7 +108,9 @@ describe('a pair on the only two managers', () => {
         leaderEpoch: state.leaderEpoch,
         selfRenewal,
       };
-      expect(decodeStateRecord({ ...state, contractSelfRenewing })).to.deep.equal(state);
+      expect(
+        decodeStateRecord({ ...(encodeStateRecord(state) as object), contractSelfRenewing }),
+      ).to.deep.equal(state);
     }
   });
 
