@@ -70,8 +70,9 @@ export function parseExpectedBackup(
 ): Backup | string {
   const backup = parseBackupMetadata(text);
   if (typeof backup === 'string') return `${BACKUP_METADATA_FILE}: ${backup}`;
-  if (backup.id !== id)
-    {return `${BACKUP_METADATA_FILE} describes a different backup (${backup.id})`;}
+  if (backup.id !== id) {
+    return `${BACKUP_METADATA_FILE} describes a different backup (${backup.id})`;
+  }
   return backup.systemIdentifier === systemIdentifier
     ? backup
     : `the backup belongs to a different database system (system identifier ${backup.systemIdentifier})`;

@@ -92,8 +92,9 @@ function describeLostAttempt(
   server: ServerView,
   progress: ProgressIn<TaskSlot>,
 ): string | null {
-  if (progress === null)
-    {return isDown(server) ? `PostgreSQL is not running on ${server.name}` : null;}
+  if (progress === null) {
+    return isDown(server) ? `PostgreSQL is not running on ${server.name}` : null;
+  }
   const { state, words } = progress;
   if (state === 'given up') return words;
   if (findReportedFailure(progress) !== null) {

@@ -121,8 +121,9 @@ export async function setDiscardedDataAside(volume: string): Promise<void> {
 
 export async function releaseKeptData(volume: string): Promise<void> {
   const journal = await UPGRADE_JOURNAL.read(volume);
-  if (journal?.phase === 'swapped')
-    {await UPGRADE_JOURNAL.write(volume, { ...journal, phase: 'releasing' });}
+  if (journal?.phase === 'swapped') {
+    await UPGRADE_JOURNAL.write(volume, { ...journal, phase: 'releasing' });
+  }
   await resumeUpgradeSteps(volume);
 }
 

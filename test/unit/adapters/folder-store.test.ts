@@ -67,8 +67,9 @@ describe('FolderStore', () => {
     await fs.writeFile(join(root, 'c/1/b.new-01'), '');
     await fs.utimes(join(root, 'c/1/b.new-01'), 0, 0);
     await fs.writeFile(join(root, 'c/2/b.new-02'), '');
-    for (const name of await listObjectNames(store, '', new AbortController().signal))
-      {await store.remove(name);}
+    for (const name of await listObjectNames(store, '', new AbortController().signal)) {
+      await store.remove(name);
+    }
     expect(await fs.readdir(root, { recursive: true })).to.have.members([
       'c',
       'c/2',

@@ -21,6 +21,7 @@ import { NEXT_ROOT_KEY_SECRET, ROOT_KEY_SECRET } from '../../../src/core/base/na
 import { buildRecoveryClusterFile } from '../../../src/core/availability/recovery-files/contents';
 import { applySpecDefaults } from '../../../src/core/reconcile/cluster-file/defaults';
 import {
+  type ClusterIdentity,
   IDENTITY_DEFAULTS,
   createInitialClusterState,
   type ClusterState,

@@ -81,8 +81,9 @@ export function selectProgressMarkersToSend(
 function listReachedPositions({ situation, state, servers }: ClusterView): readonly Position[] {
   const { term, timeline, lsn } = situation.observation.primaryPosition ?? {};
   const received = servers.flatMap(({ lastReport }) => {
-    if (lastReport?.currentAssignment?.term !== state.term || lastReport.strayLsn !== undefined)
-      {return [];}
+    if (lastReport?.currentAssignment?.term !== state.term || lastReport.strayLsn !== undefined) {
+      return [];
+    }
     const { postgres, restored } = lastReport;
     return postgres.state === 'standby' &&
       restored === null &&

@@ -77,8 +77,9 @@ const NEXT: Readonly<Record<RestorePhase | 'none', (has: Has) => RestoreStep | n
   },
   restored: (has) => removeFirst(['restored', 'staging'], has),
   undoing: (has) => {
-    if (!has('before'))
-      {return removeFirst(['restored', 'staging'], has) ?? { kind: 'remove-journal' };}
+    if (!has('before')) {
+      return removeFirst(['restored', 'staging'], has) ?? { kind: 'remove-journal' };
+    }
     return has('data') ? discardData(has) : rename('before', 'data');
   },
   accepting: (has) =>

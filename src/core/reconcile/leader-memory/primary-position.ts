@@ -32,8 +32,9 @@ function provenPosition(
   { server, currentAssignment, restored, strayLsn, postgres }: Report,
   state: ClusterState,
 ): Position | null {
-  if (currentAssignment?.term !== state.term || restored !== null || strayLsn !== undefined)
-    {return null;}
+  if (currentAssignment?.term !== state.term || restored !== null || strayLsn !== undefined) {
+    return null;
+  }
   if (postgres.state === 'primary') return server === state.primary ? postgres : null;
   // During a role change, the recorded timeline may still be that of the previous primary.
   if (postgres.state !== 'standby' || state.change !== null) return null;

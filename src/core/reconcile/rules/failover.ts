@@ -208,7 +208,7 @@ export const failoverRules: readonly Rule[] = [
         generation: view.generation,
         at: view.situation.now,
       };
-return {
+      return {
         next: beginFailover(view.state, request),
         summary: 'start a failover and collect the WAL position of every server',
         message: `the primary ${view.state.primary ?? ''} is unavailable: ${loss.reason}; starting a failover`,

@@ -186,14 +186,7 @@ describe('the table of conflicts', () => {
       'import',
     ];
     for (const situation of kinds.flatMap((kind) => RUNNING[kind])) {
-      const {
-        restart,
-        reclones,
-        backup,
-        scratchRestore,
-        load,
-        fileLoads,
-      } = situation.state!;
+      const { restart, reclones, backup, scratchRestore, load, fileLoads } = situation.state!;
       const busy = withState(failed, {
         restart,
         reclones,
