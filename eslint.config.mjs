@@ -8,6 +8,12 @@ const SENTENCES = '/^(reason|because|message|problem)$/';
 const READING = '/^(startsWith|endsWith|includes|match|search)$/';
 const pure = 'src/core must be pure. Move side effects to adapters, operator, instance or cli.';
 
+const PHASE_WRITE = {
+  selector:
+    "ObjectExpression:has(> SpreadElement) > Property[key.name='change']:not([value.callee.name='advanceRoleChange'], [value.right.callee.name='publishRoleChange'])",
+  message: 'Write `change` only with advanceRoleChange, from transitions/role-change-machine.ts.',
+};
+
 // Type-aware rules are in .oxlintrc.json, because ESLint takes twenty times as long to run them.
 export default defineConfig(
   { ignores: ['dist', '.build', 'node_modules'] },
@@ -49,12 +55,19 @@ export default defineConfig(
       ],
       'no-restricted-globals': [
         'error',
-        ...['process', 'console', 'setTimeout', 'setInterval', 'setImmediate', 'fetch'].map(
-          (name) => ({
-            name,
-            message: pure,
-          }),
-        ),
+        ...[
+          'process',
+          'console',
+          'setTimeout',
+          'setInterval',
+          'setImmediate',
+          'fetch',
+          'performance',
+          'crypto',
+        ].map((name) => ({
+          name,
+          message: pure,
+        })),
       ],
       'no-restricted-properties': [
         'error',
@@ -64,11 +77,8 @@ export default defineConfig(
       'no-restricted-syntax': [
         'error',
         { selector: ':function[async=true]', message: pure },
-        {
-          selector:
-            "ObjectExpression:has(> SpreadElement) > Property[key.name='change']:not([value.callee.name='advanceRoleChange'])",
-          message: 'Change the role change of a state record only with advanceRoleChange.',
-        },
+        PHASE_WRITE,
+        { selector: "CallExpression[callee.name='Date']", message: pure },
         { selector: "NewExpression[callee.name='Date'][arguments.length=0]", message: pure },
         ...['name', 'property.name'].map((name) => ({
           selector: `CallExpression[callee.property.name=${READING}][callee.object.${name}=${SENTENCES}]`,
@@ -100,6 +110,26 @@ export default defineConfig(
               regex: '/permit$',
               importNames: ['permit'],
               message: 'Only src/core/backups/retention/gate.ts may permit a deletion.',
+            },
+          ],
+        },
+      ],
+    },
+  },
+  {
+    files: ['src/cli/**', 'src/operator/**'],
+    rules: { 'no-restricted-syntax': ['error', PHASE_WRITE] },
+  },
+  {
+    files: ['src/adapters/**'],
+    rules: {
+      'no-restricted-imports': [
+        'error',
+        {
+          patterns: [
+            {
+              regex: '^(\\.\\./)+(cli|operator|instance|endpoint)/',
+              message: 'Adapters import nothing from the programs that use them.',
             },
           ],
         },

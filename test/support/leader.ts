@@ -4,8 +4,19 @@ import { HeartbeatHandler } from '../../src/operator/cluster/heartbeat-handler';
 import { ClusterObservationTracker } from '../../src/operator/cluster/memory';
 import { DecisionRecorder } from '../../src/operator/cluster/recorder';
 
+export interface Leader {
+  readonly answers: HeartbeatHandler;
+  readonly memory: ClusterObservationTracker;
+  readonly ask: (
+    server: string,
+    bootId?: string,
+  ) => ReturnType<HeartbeatHandler['changedAssignment']>;
+  readonly bootOf: (server: string) => string;
+  readonly close: () => void;
+}
+
 /** Creates an operator leader in the given situation. Watch requests use an outdated digest. */
-export function leaderOf(situation: ClusterSnapshot, isCertain = true) {
+export function leaderOf(situation: ClusterSnapshot, isCertain = true): Leader {
   let nowMs = 0;
   const clock = { monotonicMs: () => (nowMs += 1), now: () => new Date(0) };
   const memory = new ClusterObservationTracker({

@@ -24,7 +24,7 @@ module.exports = {
       misplaced: `Put this file in one of the layers: ${LAYERS.join(', ')}.`,
       outside: 'src/core imports nothing from the rest of src.',
       backward:
-        'The layer {{own}} may not import from {{other}}, which comes later. Move the imported code down, or pass its result as an argument.',
+        'The layer {{own}} may not import from {{other}}, which comes later. Move the imported code to an earlier layer, or pass its result as an argument.',
     },
   },
   create(context) {

@@ -65,7 +65,7 @@ export function findSwitchoverBlocker(
   }
   return (
     diskObstacle(target) ??
-    transientObstacle(view, target) ??
+    transientObstacle(target) ??
     lagObstacle(primary.asPrimary, target.asStandby, { limit, name: target.name })
   );
 }
@@ -105,7 +105,7 @@ function obstacleOnSharedStorage(view: ClusterView, target: ServerView): Switcho
   if (because !== null) return { reason: 'TargetNotReady', because };
   const copyObstacle = buildSlowCopyWarning(target);
   if (copyObstacle !== null) return { reason: 'CopyTooLong', because: copyObstacle };
-  return diskObstacle(target) ?? transientObstacle(view, target);
+  return diskObstacle(target) ?? transientObstacle(target);
 }
 
 function diskObstacle(target: ServerView): SwitchoverBlocker | null {
@@ -127,10 +127,7 @@ function whyNotStreaming(
 }
 
 /** Checks for temporary states that prevent the target from being promoted. */
-function transientObstacle(
-  { state }: ClusterView,
-  { name, report, asStandby }: ServerView,
-): SwitchoverBlocker | null {
+function transientObstacle({ name, report, asStandby }: ServerView): SwitchoverBlocker | null {
   if (report?.isLeaving === true) {
     return { reason: 'TargetLeaving', because: `the container for ${name} is shutting down` };
   }

@@ -164,8 +164,9 @@ function directStreamingReason(view: ClusterView, server: ServerView): string | 
   // Until the standby reaches a consistent state, it may need WAL that is available only on the
   // primary.
   if (asStandby === null) return 'the server is not running as a standby yet';
-  if (spec.delayed?.replication === 'archive')
+  if (spec.delayed?.replication === 'archive') {
     return 'the standby receives WAL only from the archive';
+  }
   const { change, request } = view.state;
   if (name === change?.to || name === request?.to) return 'the standby is about to be promoted';
   return name === view.spec.primary ? 'the server is the declared primary' : null;

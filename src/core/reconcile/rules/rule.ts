@@ -19,6 +19,7 @@ interface RuleProperties {
   /**
    * Lets the rule act in a paused cluster. A pause does not stop the work that a server has begun,
    * so the rules that record its result have this property, as do those that handle a rollback.
+   * An earlier rule that blocks still keeps it from acting.
    */
   readonly actsWhilePaused?: true | ((view: ClusterView) => boolean);
   /** Set if the rule handles a rollback, or is needed to start the instance managers during one. */

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import fc from '../../../support/properties';
 import { decodeRecord, encodeRecord } from '../../../../src/adapters/stored/records';
 import { decodeStateRecord, encodeStateRecord } from '../../../../src/adapters/stored/state-record';
 import { RECORD_PAYLOAD_LABEL } from '../../../../src/core/base/names';
@@ -75,7 +75,7 @@ describe('the codec of the records', () => {
         lastChange: state.lastChange?.at,
       });
     });
-    fc.assert(property, { seed: 120, numRuns: 300 });
+    fc.assert(property, { numRuns: 300 });
   });
 
   it('reads an explicit default of 0.5.0 as the same spec as an omitted one', () => {

@@ -189,8 +189,9 @@ describe('safety in all two-server states', () => {
         expect(situation.state!.volumes[server.name], name).to.equal(undefined);
       }
       for (const next of written(situation)) {
-        if (next.initializingServer === null || situation.state!.initializingServer !== null)
+        if (next.initializingServer === null || situation.state!.initializingServer !== null) {
           continue;
+        }
         for (const server of view.servers) expect(server.volume?.kind, name).to.equal('empty');
       }
     }
