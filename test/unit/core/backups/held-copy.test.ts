@@ -87,7 +87,7 @@ describe('the subscriptions and jobs of a restored copy', () => {
       const first = { ...adopted, predecessor: clusterIdentity(former) };
       return withCopyHold(first, copy.record.spec).isHeldCopy;
     });
-    expect(holds).to.deep.equal([true, undefined]);
+    expect(holds).to.deep.equal([true, false]);
   });
 
   it('do not run in a preview whose target lies after the last commit', () => {
