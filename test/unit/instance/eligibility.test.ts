@@ -174,9 +174,7 @@ describe('the stored standbys that subscribers wait for', () => {
   });
 
   it('are removed with the last failover slot', () => {
-    expect(afterRecord({ ...pair, state: excluded.state }).state).not.to.have.property(
-      'subscribersAwait',
-    );
+    expect(afterRecord({ ...pair, state: excluded.state }).state!.subscribersAwait).to.equal(null);
   });
 
   it('do not block the subscribers of a paused cluster', () => {
