@@ -1,7 +1,8 @@
 /** Options shared by several commands, and parsers for option values. */
 import { InvalidArgumentError, Option } from 'commander';
 import { parseDuration, parseSize, type ParsedQuantity } from '../core/base/quantities';
-import { type EventTimeFilter } from './commands/events';
+import { parseTimestamp, resolveRelativeTime } from '../core/base/times';
+import { type CliPorts } from './ports';
 
 export const createOutputFormatOption = (...choices: readonly string[]): Option =>
   new Option('-o, --output <FORMAT>', 'machine-readable output format').choices([...choices]);
@@ -26,26 +27,23 @@ export function parseCountOption(text: string): number {
   throw new InvalidArgumentError('Expected a non-negative integer of at most six digits.');
 }
 
-/**
- * Parses a duration or a timestamp. A timestamp must include a time zone, because the CLI and the
- * servers may be in different time zones.
- */
-export function parseSinceOption(text: string): EventTimeFilter {
-  const ago = parseDuration(text);
-  if (ago.kind === 'value') return { agoMs: ago.value };
-  const at = new Date(text);
-  if (/^\d{4}-\d\d-\d\dT.*(Z|[+-]\d\d:\d\d)$/.test(text) && !Number.isNaN(at.getTime())) {
-    return { at: at.toISOString() };
-  }
-  throw new InvalidArgumentError(
-    'Expected a duration (30m, 2h, 7d) or a timestamp with a time zone (2026-11-21T17:00:00Z).',
-  );
+/** Validates a time. The command resolves a relative time with `resolveTimeOption`. */
+export function parseTimeOption(text: string): string {
+  const isRelative = resolveRelativeTime(text, new Date(0)) !== null;
+  return isRelative ? text : unwrapParsed(parseTimestamp(text));
+}
+
+/** Resolves and prints a relative time. Any other text is returned unchanged. */
+export function resolveTimeOption(ports: Pick<CliPorts, 'now' | 'output'>, text: string): string {
+  const time = resolveRelativeTime(text, ports.now());
+  if (time !== null) ports.output.note(`Using the time ${time} for "${text}".`);
+  return time ?? text;
 }
 
 export const parseSizeOption = (text: string): number => unwrapParsed(parseSize(text));
 export const parseDurationOption = (text: string): number => unwrapParsed(parseDuration(text));
 
-function unwrapParsed(parsed: ParsedQuantity): number {
+function unwrapParsed<Value>(parsed: ParsedQuantity<Value>): Value {
   if (parsed.kind === 'value') return parsed.value;
   throw new InvalidArgumentError(`${parsed.message}: ${parsed.hint}.`);
 }

@@ -7,7 +7,7 @@ import {
   collectNameList,
   createSessionModeOption,
   parseSecondsOption,
-  parseSinceOption,
+  parseTimeOption,
 } from './arguments';
 import { createBackupsCommand } from './backups-command';
 import { createCommandWithHelp, createClusterCommand } from './text/describe';
@@ -151,8 +151,8 @@ function reportingCommands(run: ActionFactory): Command[] {
       )
       .option(
         '--since <TIME>',
-        'show events newer than a duration (2h) or timestamp (2026-11-21T17:00:00Z)',
-        parseSinceOption,
+        'show events since this time, such as 2h or 2026-11-21T17:00:00Z',
+        parseTimeOption,
       )
       .option('-l, --long', 'show details, durations, and who applied the file')
       .option('-w, --watch', 'print new events until interrupted')

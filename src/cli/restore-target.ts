@@ -2,7 +2,9 @@
 import { type Command } from 'commander';
 import { parseRecoveryTarget, type RecoveryTargetDocument } from '../core/backups/restore/target';
 import { type RestoreTarget } from '../core/model/types/restore';
+import { resolveTimeOption } from './arguments';
 import { createCommandError } from './exit';
+import { type CliPorts } from './ports';
 
 export interface RecoveryTargetOptions extends Omit<RecoveryTargetDocument, 'action'> {
   /** ID of the backup to restore from. */
@@ -23,7 +25,7 @@ export const RECOVERY_TARGET_OPTIONS = [
 
 export const addRecoveryTargetOptions = (command: Command): Command =>
   command
-    .option('--time <TIME>', 'recover to this timestamp, such as 2026-11-21T17:14:59Z')
+    .option('--time <TIME>', 'recover to this time, such as 2026-11-21T17:14:59Z or "10m ago"')
     .option('--lsn <LSN>', 'recover to this LSN')
     .option('--xid <ID>', 'recover to this transaction ID')
     .option('--name <NAME>', 'recover to a restore point created with pg_create_restore_point()')
@@ -40,8 +42,12 @@ export const addRecoveryTargetOptions = (command: Command): Command =>
  * locks of in-progress transactions. For example, the user could not inspect a table that was about
  * to be dropped.
  */
-export function parseRecoveryTargetOptions(options: RecoveryTargetOptions): RestoreTarget {
-  const { time, lsn, xid, name, immediate, latest, exclusive, timeline } = options;
+export function parseRecoveryTargetOptions(
+  ports: Pick<CliPorts, 'now' | 'output'>,
+  options: RecoveryTargetOptions,
+): RestoreTarget {
+  const time = options.time === undefined ? undefined : resolveTimeOption(ports, options.time);
+  const { lsn, xid, name, immediate, latest, exclusive, timeline } = options;
   const point = { time, lsn, xid, name, immediate, latest, exclusive, timeline };
   const parsed = parseRecoveryTarget({ ...point, action: 'promote' }, '');
   if (parsed.kind === 'target') return parsed.target;

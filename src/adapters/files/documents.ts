@@ -145,8 +145,8 @@ export function validateDocument(
 }
 
 /**
- * Checks for parameters that PostgreSQL would reject. Parameters that have already been reported
- * are skipped.
+ * Checks for parameters that PostgreSQL would reject. Parameters that already have an error are
+ * skipped.
  */
 function checkWithPostgres(
   { spec }: ClusterFileDraft<PostgresCluster>,
@@ -161,7 +161,7 @@ function checkWithPostgres(
   return checkParameterValues(path, Object.fromEntries(definedParameters), {
     version,
     forms: loadParameterDefinitions(),
-  }).filter((finding) => !known.some((other) => other.path === finding.path));
+  }).filter((finding) => !hasErrors(known.filter(({ path }) => path === finding.path)));
 }
 
 /** Reports only the first ERRORS_MAX errors, to limit processing time and output. */

@@ -1,17 +1,15 @@
 /** `pgswarm events`: shows the event history from the operators' volumes and the state record. */
 import { historyEntryKey, type HistoryEntry } from '../../core/reconcile/history';
 import { formatDuration } from '../../core/base/quantities';
+import { resolveTimeOption } from '../arguments';
 import { readSpec } from '../cluster';
 import { loadEventHistory } from '../history';
 import { wrapText, serializeOutput, type TextStyler, type OutputOptions } from '../text/output';
 import { type CliPorts } from '../ports';
 
-/** The start of the period to show events for, as a duration before now or a timestamp. */
-export type EventTimeFilter = { readonly agoMs: number } | { readonly at: string };
-
 export interface EventsOptions extends OutputOptions {
   readonly number?: number;
-  readonly since?: EventTimeFilter;
+  readonly since?: string;
   readonly watch?: boolean;
   readonly long?: boolean;
 }
@@ -23,7 +21,10 @@ const WATCH_EVERY_MS = 2_000;
 export async function run(ports: CliPorts, cluster: string, options: EventsOptions): Promise<void> {
   const { output, clock, connect } = ports;
   await readSpec(connect().store, cluster);
-  let since = resolveStartTime(options.since, ports.now());
+  let since =
+    options.since === undefined
+      ? null
+      : new Date(resolveTimeOption(ports, options.since)).toISOString();
   let entries = await fetchEntries(ports, cluster, since);
   const period = options.since === undefined ? 'yet' : 'in this period';
   if (entries.length === 0) output.note(`No events for ${cluster} ${period}.`);
@@ -38,11 +39,6 @@ export async function run(ports: CliPorts, cluster: string, options: EventsOptio
     for (const entry of added) seenKeys.add(historyEntryKey(entry));
     printEntries(ports, added, options);
   }
-}
-
-function resolveStartTime(since: EventTimeFilter | undefined, now: Date): string | null {
-  if (since === undefined) return null;
-  return 'at' in since ? since.at : new Date(now.getTime() - since.agoMs).toISOString();
 }
 
 /** Returns the most recent entries. The default limit does not apply with `--since`. */

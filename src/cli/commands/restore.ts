@@ -63,7 +63,7 @@ async function startRestore(
 ): Promise<void> {
   const { output } = ports;
   const { backup, yes, wait } = options;
-  const target = parseRecoveryTargetOptions(options);
+  const target = parseRecoveryTargetOptions(ports, options);
   const { spec } = (await readSpec(ports.connect().store, cluster)).value;
   if (spec.sharedStorage !== undefined) {
     const text = `Cannot restore ${cluster} in place: on shared storage, a failover could expose the restored data before you accept it. Create a new cluster from the backup instead (spec.bootstrap.restore).`;

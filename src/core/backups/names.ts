@@ -1,4 +1,5 @@
 /** Backup IDs and file paths. They may come from other machines and are treated as untrusted. */
+import { expandBackupId } from '../base/times';
 
 /**
  * Matches a valid backup ID. An ID must be a single path component, which prevents path traversal.
@@ -26,6 +27,6 @@ export function nextBackupId(now: Date, taken: readonly string[]): string {
 
 /** Returns the time in an ID from `nextBackupId`, in Unix milliseconds, or NaN for any other ID. */
 export function parseBackupIdTime(id: string): number {
-  const stamp = /^(\d{4})(\d\d)(\d\dT\d\d)(\d\d)(\d\dZ)(-\d+)?$/;
-  return stamp.test(id) ? Date.parse(id.replace(stamp, '$1-$2-$3:$4:$5')) : NaN;
+  const time = expandBackupId(id);
+  return time === id ? NaN : Date.parse(time);
 }

@@ -199,7 +199,7 @@ const TEXTS = [
     findings: [
       'spec.backup.drill.remote: an off-site restore drill requires an off-site destination → configure `archive.remote`, or set `remote: false`',
       'spec.backup.retention.keep: must be at least 1 → use a larger number',
-      'spec.backup.retention.maxAge: invalid duration "7": the unit is missing → use a number followed by ms, s, m, h or d, such as 500ms, 5s or 14d',
+      'spec.backup.retention.maxAge: invalid duration "7": the unit is missing → use numbers followed by ms, s, m (minutes), h, d or w, such as 5s, 1m30s or 90d',
       'spec.backup.schedules[0].schedule: invalid schedule "0 0 2 * * *": expected 5 fields (minute, hour, day of month, month, day of week), but found 6 → use a cron expression, such as "0 2 * * *" for daily at 02:00',
       'spec.backup.schedules[0].timeZone: unknown time zone "Mars/Olympus" → use an IANA name, such as Europe/Berlin or UTC',
       'spec.backup.schedules[1].incremental: a dump cannot be incremental → remove this field, or set `method: base`',
@@ -241,7 +241,7 @@ const TEXTS = [
       'spec.postgres.version: expected an integer, but found a string → remove the quotation marks around 17',
       'spec.servers[1].port: expected an integer, but found a string → remove the quotation marks around 5432',
       'spec.switchover.maxLag: invalid size "16": the unit is missing → use a number followed by B, kB, MB, GB or TB (multiples of 1024, as in PostgreSQL), such as 16MB',
-      'spec.switchover.timeout: invalid duration "true" → use a number followed by ms, s, m, h or d, such as 500ms, 5s or 14d',
+      'spec.switchover.timeout: invalid duration "true" → use numbers followed by ms, s, m (minutes), h, d or w, such as 5s, 1m30s or 90d',
     ],
   },
   {
@@ -280,7 +280,7 @@ const TEXTS = [
     name: 'invalid replication and failover settings',
     text: `${HEAD}${SPEC}  replication: { synchronous: { mode: quorum, durability: always } }\n  failover: { failback: later, delay: 5, priorities: { pg1: 1.5 } }\n`,
     findings: [
-      'spec.failover.delay: invalid duration "5": the unit is missing → use a number followed by ms, s, m, h or d, such as 500ms, 5s or 14d',
+      'spec.failover.delay: invalid duration "5": the unit is missing → use numbers followed by ms, s, m (minutes), h, d or w, such as 5s, 1m30s or 90d',
       'spec.failover.failback: invalid value "later" → use hold or auto or adopt',
       'spec.failover.priorities.pg1: expected an integer, but found the number 1.5 → specify an integer',
       'spec.replication.synchronous.durability: invalid value "always" → use required or preferred',
@@ -301,6 +301,14 @@ const TEXTS = [
       'spec.postgres.parameters.shared_buffers: invalid value "64mb" for shared_buffers: unknown unit mb → use 64MB',
       'spec.postgres.parameters.work_men: PostgreSQL 17 has no parameter work_men → did you mean work_mem?',
       'spec.postgres.parameters.io_method: PostgreSQL 17 has no parameter io_method → remove this parameter, which exists only in PostgreSQL 18, 19',
+    ],
+  },
+  {
+    name: 'a parameter that PostgreSQL would refuse, although it also has a warning',
+    text: `${HEAD}${SPEC.replace('17 }', '17, parameters: { shared_buffers: 4G } }')}  resources: { limits: { memory: 4G } }\n`,
+    findings: [
+      'spec.postgres.parameters.shared_buffers: invalid value "4G" for shared_buffers: unknown unit G → use 4GB',
+      'spec.postgres.parameters.shared_buffers: 4G is more than half of the memory limit, so PostgreSQL may run out of memory and be killed → typical values for this limit are `shared_buffers: 1024MB` and `effective_cache_size: 3072MB`',
     ],
   },
   {

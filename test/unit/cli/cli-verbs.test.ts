@@ -502,6 +502,14 @@ describe('commands', () => {
       expect(ran.text).to.include('pgswarm psql orders --preview');
     });
 
+    it('resolves a relative time once, and prints the result', async () => {
+      const ran = await type('restore orders --preview --time 10m', shown, ready);
+      const { target, at } = ran.state.scratchRestore!.request;
+      const time = new Date(Date.parse(at) - 600_000).toISOString();
+      expect(target.point).to.deep.equal({ kind: 'time', time });
+      expect(ran.text).to.include(`Using the time ${time} for "10m".`);
+    });
+
     it('requires no recovery target action with --latest', async () => {
       const ran = await type('restore orders --preview --latest --wait 1');
       expect(ran.state.scratchRestore?.request.target.action).to.equal('promote');

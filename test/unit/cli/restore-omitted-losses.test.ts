@@ -4,10 +4,12 @@ import {
 } from '../../../src/cli/restore-target';
 import { describeOmittedLosses } from '../../../src/cli/text/data-loss-text';
 import { type DataLoss } from '../../../src/core/model/state';
+import { recordingOutput } from '../../support/cli-ports';
 import { expect } from 'chai';
 
 describe('the warning about commits that a failover lost', () => {
   const at = (minute: number): string => new Date(Date.UTC(2026, 0, 1, 0, minute)).toISOString();
+  const ports = { now: () => new Date(at(20)), output: recordingOutput() };
   const measured = {
     term: 1,
     timeline: 1,
@@ -33,7 +35,10 @@ describe('the warning about commits that a failover lost', () => {
   for (const [name, options, changes, count] of cases) {
     it(`is ${count > 0 ? 'given' : 'not given'} for ${name}`, () => {
       expect(
-        describeOmittedLosses([{ ...loss, ...changes }], parseRecoveryTargetOptions(options)),
+        describeOmittedLosses(
+          [{ ...loss, ...changes }],
+          parseRecoveryTargetOptions(ports, options),
+        ),
       ).to.have.length(count);
     });
   }

@@ -9,6 +9,7 @@ import {
   quoteForMessage,
   type ValidationFinding,
 } from '../../model/spec/findings';
+import { parseTimestamp, resolveRelativeTime } from '../../base/times';
 import { advanceLsn, isLsn } from '../../postgres/lsn';
 import {
   RECOVERY_TARGET_ACTIONS,
@@ -39,7 +40,6 @@ const POINTS = ['time', 'lsn', 'xid', 'name', 'immediate', 'latest'] as const;
 /** The target kinds to which `recovery_target_inclusive` applies (manual: "Recovery Target"). */
 const WITH_EXCLUSIVE: readonly string[] = ['time', 'lsn', 'xid'];
 const CHOICE = `specify one of ${POINTS.join(', ')}`;
-const EXAMPLE_TIME = '2026-11-21T17:14:59Z';
 
 /**
  * Returns the parsed recovery target, or all validation errors. `at` is the target's field path in
@@ -171,53 +171,13 @@ function parsePoint(
   }
 }
 
-const TIME =
-  /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(?::(\d\d)(?:[.,](\d+))?)?\s?(Z|[+-]\d\d(?::?\d\d)?)?$/i;
-/**
- * Maximum number of fractional digits in a timestamp. PostgreSQL would round additional digits,
- * which could move the target past the intended commit.
- */
-const MAX_FRACTION_DIGITS = 6;
-
 function parseTime(text: string, at: string): RestorePoint | ValidationFinding {
-  const [, date, time, seconds = '00', fraction = '', zone] = TIME.exec(text.trim()) ?? [];
-  const formatHint = `use an ISO 8601 timestamp with a time zone, such as ${EXAMPLE_TIME}`;
-  if (date === undefined || time === undefined) {
-    return createFieldError(at, `invalid timestamp ${quoteForMessage(text)}`, formatHint);
-  }
-  if (zone === undefined) {
-    const message = `timestamp ${quoteForMessage(text)} is ambiguous because it has no time zone`;
-    return createFieldError(
-      at,
-      message,
-      `add Z for UTC, or a UTC offset, as in ${date}T${time}+02:00`,
-    );
-  }
-  if (fraction.length > MAX_FRACTION_DIGITS) {
-    const message = `timestamp ${quoteForMessage(text)} exceeds PostgreSQL's microsecond precision`;
-    return createFieldError(at, message, 'use at most six fractional digits');
-  }
-  const moment = toUtc(`${date}T${time}:${seconds}`, zone);
-  if (moment === null) {
-    return createFieldError(at, `timestamp ${quoteForMessage(text)} is out of range`, formatHint);
-  }
-  // Time zone offsets are whole minutes, so converting to UTC does not affect the fractional
-  // seconds.
-  return { kind: 'time', time: `${moment}${fraction === '' ? '' : `.${fraction}`}Z` };
-}
-
-/**
- * Converts a timestamp to UTC, omitting the fractional seconds and the zone suffix. Returns null
- * for an invalid date or offset.
- */
-function toUtc(local: string, zone: string): string | null {
-  const asIfUtc = new Date(`${local}Z`);
-  if (Number.isNaN(asIfUtc.getTime()) || asIfUtc.toISOString().slice(0, 19) !== local) return null;
-  const [, sign, hours, minutes = '0'] = /^([+-])(\d\d):?(\d\d)?$/.exec(zone) ?? [];
-  // PostgreSQL rejects time zone offsets greater than 15:59.
-  if (Number(hours ?? 0) > 15 || Number(minutes) > 59) return null;
-  const eastMinutes = (sign === '-' ? -1 : 1) * (Number(hours ?? 0) * 60 + Number(minutes));
-  return new Date(asIfUtc.getTime() - eastMinutes * 60_000).toISOString().slice(0, 19);
+  const parsed = parseTimestamp(text);
+  if (parsed.kind === 'value') return { kind: 'time', time: parsed.value };
+  // The CLI has already resolved a relative time, so this one is in a file.
+  const isRelative = resolveRelativeTime(text, new Date(0)) !== null;
+  const message = `the relative time ${quoteForMessage(text)} would change whenever the file is read`;
+  return createFieldError(at, isRelative ? message : parsed.message, parsed.hint);
 }
 
 function parsePosition(text: string, at: string): RestorePoint | ValidationFinding {

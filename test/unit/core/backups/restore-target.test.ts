@@ -190,17 +190,19 @@ describe('restore target', () => {
     {
       name: 'an ambiguous time zone abbreviation',
       document: { time: '2026-02-28T00:00:00 IST' },
-      messages: ['spec.target.time: invalid timestamp "2026-02-28T00:00:00 IST"'],
-    },
-    {
-      name: 'a time that PostgreSQL would round',
-      document: { time: '2026-02-28T00:00:00.1234567Z' },
       messages: [
-        'spec.target.time: timestamp "2026-02-28T00:00:00.1234567Z" exceeds PostgreSQL\'s microsecond precision',
+        'spec.target.time: timestamp "2026-02-28T00:00:00 IST" has a time zone abbreviation, which can be ambiguous',
       ],
     },
     {
       name: 'a relative time',
+      document: { time: '10m ago' },
+      messages: [
+        'spec.target.time: the relative time "10m ago" would change whenever the file is read',
+      ],
+    },
+    {
+      name: 'a word instead of a time',
       document: { time: 'yesterday' },
       messages: ['spec.target.time: invalid timestamp "yesterday"'],
     },
@@ -268,7 +270,7 @@ describe('restore target', () => {
   }
 
   it('suggests how to add a time zone', () => {
-    expect(hintsOf({ time: '2026-11-21 17:14:59' })).to.include('2026-11-21T17:14+02:00');
+    expect(hintsOf({ time: '2026-11-21 17:14:59' })).to.include('2026-11-21T17:14:59+02:00');
   });
 
   it('reports errors at the given path', () => {

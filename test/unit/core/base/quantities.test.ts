@@ -24,6 +24,14 @@ describe('quantities', () => {
     ['1.5s', 1500],
     ['1.001s', 1001],
     ['5 s', 5000],
+    ['1m30s', 90_000],
+    ['1h 30m', 5_400_000],
+    ['1m500ms', 60_500],
+    ['5min', 300_000],
+    ['1 hour 30 minutes', 5_400_000],
+    ['30 days', 2_592_000_000],
+    ['4w', 2_419_200_000],
+    ['2 weeks', 1_209_600_000],
   ] as const) {
     it(`reads the duration ${text}`, () => expect(valueOf(parseDuration(text))).to.equal(ms));
   }
@@ -35,6 +43,16 @@ describe('quantities', () => {
     ['1GB', 1_073_741_824],
     ['2TB', 2_199_023_255_552],
     ['1.5kB', 1536],
+    ['100b', 100],
+    ['64k', 65_536],
+    ['64KB', 65_536],
+    ['512M', 536_870_912],
+    ['512m', 536_870_912],
+    ['512mb', 536_870_912],
+    ['512Mi', 536_870_912],
+    ['4G', 4_294_967_296],
+    ['0.5g', 536_870_912],
+    ['4 GiB', 4_294_967_296],
   ] as const) {
     it(`reads the size ${text}`, () => expect(valueOf(parseSize(text))).to.equal(bytes));
   }
@@ -46,9 +64,9 @@ describe('quantities', () => {
       message: 'invalid size "16": the unit is missing',
     },
     {
-      name: 'a unit in the wrong case',
-      parsed: parseSize('16mb'),
-      message: 'invalid size "16mb": unknown unit mb (did you mean MB?)',
+      name: 'megabits',
+      parsed: parseSize('16Mb'),
+      message: 'invalid size "16Mb": unknown unit Mb (did you mean MB?)',
     },
     {
       name: 'a time unit in a size',
@@ -63,7 +81,17 @@ describe('quantities', () => {
     { name: 'a sign', parsed: parseDuration('-5s'), message: 'invalid duration "-5s"' },
     { name: 'nothing', parsed: parseDuration(''), message: 'invalid duration ""' },
     { name: 'a word', parsed: parseDuration('soon'), message: 'invalid duration "soon"' },
-    { name: 'two parts', parsed: parseDuration('1h30m'), message: 'invalid duration "1h30m"' },
+    {
+      name: 'a second number without a unit',
+      parsed: parseDuration('1h30'),
+      message: 'invalid duration "1h30": the unit is missing',
+    },
+    { name: 'a size in two parts', parsed: parseSize('1G512M'), message: 'invalid size "1G512M"' },
+    {
+      name: 'months, without suggesting minutes',
+      parsed: parseDuration('3M'),
+      message: 'invalid duration "3M": months and years vary in length, so specify days',
+    },
     { name: 'a line break', parsed: parseDuration('5s\n'), message: 'invalid duration "5s\\n"' },
     {
       name: 'less than the smallest unit',
@@ -84,6 +112,7 @@ describe('quantities', () => {
     [90_000, '90s'],
     [120_000, '2m'],
     [250, '250ms'],
+    [1_209_600_000, '14d'],
     [0, '0s'],
   ] as const) {
     it(`writes ${ms} ms as ${text}`, () => expect(formatDuration(ms)).to.equal(text));

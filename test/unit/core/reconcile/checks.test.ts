@@ -387,9 +387,9 @@ const RESOURCES: readonly Row[] = [
   },
   {
     name: 'invalid memory sizes',
-    document: limited('8G', '2GB', { memory: '16MB' }),
+    document: limited('8X', '2GB', { memory: '16MB' }),
     findings: [
-      'spec.resources.limits.memory: invalid size "8G": unknown unit G',
+      'spec.resources.limits.memory: invalid size "8X": unknown unit X',
       'spec.resources.reservations.memory: this is not enough memory to run PostgreSQL',
     ],
   },
@@ -656,10 +656,10 @@ const BOUNDS: readonly Row[] = [
     name: 'malformed quantities',
     document: document({
       switchover: { maxLag: '16', timeout: 'soon' },
-      failover: { ttl: '5', maxLag: '16mb' },
+      failover: { ttl: '5', maxLag: '16Mb' },
     }),
     findings: [
-      'spec.failover.maxLag: invalid size "16mb": unknown unit mb (did you mean MB?)',
+      'spec.failover.maxLag: invalid size "16Mb": unknown unit Mb (did you mean MB?)',
       'spec.failover.ttl: invalid duration "5": the unit is missing',
       'spec.switchover.maxLag: invalid size "16": the unit is missing',
       'spec.switchover.timeout: invalid duration "soon"',

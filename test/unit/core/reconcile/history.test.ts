@@ -265,6 +265,10 @@ describe('pgswarm events', () => {
     expect(asked).to.equal('2025-12-31T22:12:00.000Z');
     await runCli(['events', 'orders', '--since', '2026-01-01T01:00:00+01:00'], ports);
     expect(asked).to.equal('2026-01-01T00:00:00.000Z');
+    await runCli(['events', 'orders', '--since', '10m ago'], ports);
+    expect(asked).to.equal('2026-01-01T00:02:00.000Z');
+    await runCli(['events', 'orders', '--since', '2026-01-01 00:01:02.123 UTC'], ports);
+    expect(asked).to.equal('2026-01-01T00:01:02.123Z');
   });
 
   it('prints only new events with -n 0 --watch', async () => {
