@@ -7,6 +7,7 @@ import {
   POSTGRES_PORT,
   serviceName,
 } from '../../core/base/names';
+import { isReadOnlyByDefault } from '../../core/databases/read-only-default';
 import { loginName } from '../../core/databases/logins';
 import { hasDelayedReplay } from '../../core/model/delayed-standby';
 import { listEndpointAddresses } from '../../core/swarm/endpoint/addresses';
@@ -62,7 +63,8 @@ export async function run(
   const { owner, database, password } = await resolveLogin(ports, view, options);
   const tls = chooseTls(ports, view.spec, options);
   const { role, format = 'uri' } = options;
-  const parts = { owner, password, database, role, ...tls };
+  const isReadOnly = isReadOnlyByDefault(view.spec, options.as, database);
+  const parts = { owner, password, database, role, isReadOnly, ...tls };
   if (options.secret !== undefined) {
     return storeInSecret(ports, view.spec, { name: options.secret, format, ...parts });
   }

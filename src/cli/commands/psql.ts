@@ -9,6 +9,7 @@ import { POSTGRES_PORT, PREVIEW_PORT, serviceName } from '../../core/base/names'
 import { methodOf, parseHbaLine, type HbaLine } from '../../core/databases/access/hba-line';
 import { type ScratchRestoreTask } from '../../core/model/types/restore';
 import { type Spec } from '../../core/model/spec/spec';
+import { buildSessionOptions } from '../../core/postgres/session';
 import { type ClusterState } from '../../core/model/state';
 import { readActiveSpec, readState } from '../cluster';
 import { EXIT_FAILURE, createCommandError, type ExitCode } from '../exit';
@@ -16,7 +17,7 @@ import { type ExecStreams } from '../operator/docker-exec';
 import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts, type Credentials } from '../ports';
 import { buildPsqlLocalFileHint } from '../text/local-file-hints';
-import { TARGET_SESSION_ATTRS_BY_MODE, type SessionAccessMode } from '../text/uri';
+import { chooseSessionAttributes, type SessionAccessMode } from '../text/uri';
 
 export interface PsqlOptions {
   readonly role: SessionAccessMode;
@@ -89,10 +90,13 @@ export async function run(
   const mayUseTls =
     preview !== true &&
     (superuser === true || !spec.postgres.hba.map(parseHbaLine).some(admitsPlaintext));
+  const version = state?.value.postgresVersion ?? spec.postgres.version;
   const environment = [
     ...server,
     `PGUSER=${credentials.owner}`,
     `PGPASSFILE=${passFile}`,
+    // In a pipeline, psql is idle until its input arrives, which can take as long as a restore.
+    `PGOPTIONS=${superuser === true ? buildSessionOptions('administrator', version) : '-c idle_session_timeout=0'}`,
     ...buildAuthenticationEnvironment(credentials.isEncrypted === true && mayUseTls),
     // Disable the psql history, because statements may contain secrets and other users share the
     // container.
@@ -139,11 +143,13 @@ export function buildLibpqEnvironment(
     .filter((name) => !isRestorePending || name === restore.server)
     .toSorted((a, b) => Number(b === primary) - Number(a === primary));
   const ordered = role === 'rw' ? names : names.toReversed();
+  // A setting or a full disk can make the primary's sessions read-only.
+  const attributes = chooseSessionAttributes({ role, isReadOnly: true });
   return [
     `PGHOST=${ordered.map((name) => serviceName(cluster, name)).join(',')}`,
     `PGPORT=${POSTGRES_PORT}`,
     `PGDATABASE=${postgres.database}`,
-    `PGTARGETSESSIONATTRS=${isRestorePending ? 'any' : TARGET_SESSION_ATTRS_BY_MODE[role]}`,
+    `PGTARGETSESSIONATTRS=${isRestorePending ? 'any' : attributes}`,
     'PGCONNECT_TIMEOUT=2',
     'PGAPPNAME=pgswarm psql',
   ];

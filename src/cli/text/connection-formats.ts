@@ -3,7 +3,7 @@ import {
   buildConnectionUri,
   buildBaseUri,
   buildEndpointUri,
-  TARGET_SESSION_ATTRS_BY_MODE,
+  chooseSessionAttributes,
   type ConnectionUriParts,
 } from './uri';
 
@@ -28,7 +28,7 @@ export type ConnectionFormat = keyof typeof CONNECTION_FORMATS;
  * Formats the settings as libpq environment variables (PostgreSQL manual, "Environment Variables").
  */
 function env(parts: ConnectionParameters): string {
-  const { owner, password, database, role, isOneAddress } = parts;
+  const { owner, password, database, isOneAddress } = parts;
   const { hosts, ports } = splitHostsAndPorts(parts);
   return [
     `PGHOST=${hosts}`,
@@ -38,7 +38,7 @@ function env(parts: ConnectionParameters): string {
     ...(password === null ? [] : [`PGPASSWORD=${password}`]),
     ...(isOneAddress
       ? []
-      : [`PGTARGETSESSIONATTRS=${TARGET_SESSION_ATTRS_BY_MODE[role]}`, 'PGCONNECT_TIMEOUT=2']),
+      : [`PGTARGETSESSIONATTRS=${chooseSessionAttributes(parts)}`, 'PGCONNECT_TIMEOUT=2']),
     ...Object.entries(parts.tls ?? {}).map(([name, value]) => `PG${name.toUpperCase()}=${value}`),
   ].join('\n');
 }
@@ -49,7 +49,9 @@ function env(parts: ConnectionParameters): string {
  */
 function jdbc(parts: ConnectionParameters): string {
   const { owner, password, role, isOneAddress } = parts;
-  const target = role === 'rw' ? 'primary' : 'preferSecondary';
+  // PgJDBC takes every server with a read-only session for a standby.
+  const primary = parts.isReadOnly === true ? 'preferPrimary' : 'primary';
+  const target = role === 'rw' ? primary : 'preferSecondary';
   const query = new URLSearchParams({
     user: owner,
     ...(password === null ? {} : { password }),
@@ -79,15 +81,12 @@ function npgsql(parts: ConnectionParameters): string {
 }
 
 function django(parts: ConnectionParameters): string {
-  const { owner, password, database, role, isOneAddress } = parts;
+  const { owner, password, database, isOneAddress } = parts;
   const { hosts, ports } = splitHostsAndPorts(parts);
   const options = [
     ...(isOneAddress
       ? []
-      : [
-          `'target_session_attrs': '${TARGET_SESSION_ATTRS_BY_MODE[role]}'`,
-          "'connect_timeout': 2",
-        ]),
+      : [`'target_session_attrs': '${chooseSessionAttributes(parts)}'`, "'connect_timeout': 2"]),
     ...Object.entries(parts.tls ?? {}).map(
       ([name, value]) => `'${name}': ${quotePythonString(value)}`,
     ),

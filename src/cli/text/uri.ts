@@ -13,6 +13,8 @@ export interface ConnectionUriParts {
   /** Hosts in `address:port` form, in the order in which the client should try them. */
   readonly hosts: readonly string[];
   readonly role: SessionAccessMode;
+  /** Whether the login's transactions are read-only by default, even on the primary. */
+  readonly isReadOnly?: boolean;
   /** The libpq parameters for TLS. Absent if the client's defaults are sufficient. */
   readonly tls?: { readonly sslmode: 'require' | 'verify-full'; readonly sslrootcert?: string };
 }
@@ -23,14 +25,20 @@ export interface ConnectionUriParts {
  */
 const CONNECT_TIMEOUT_S = 2;
 
-/** The value of `target_session_attrs` for each kind of session. */
-export const TARGET_SESSION_ATTRS_BY_MODE: Readonly<Record<SessionAccessMode, string>> = {
-  rw: 'read-write',
-  ro: 'prefer-standby',
-};
+/**
+ * Returns the value of `target_session_attrs`. More drivers know `read-write` than `primary`, but it
+ * rejects every server if the login's sessions are read-only.
+ */
+export function chooseSessionAttributes({
+  role,
+  isReadOnly = false,
+}: Pick<ConnectionUriParts, 'role' | 'isReadOnly'>): string {
+  if (role === 'ro') return 'prefer-standby';
+  return isReadOnly ? 'primary' : 'read-write';
+}
 
-export function buildConnectionUri({ role, ...parts }: ConnectionUriParts): string {
-  const query = `target_session_attrs=${TARGET_SESSION_ATTRS_BY_MODE[role]}&connect_timeout=${CONNECT_TIMEOUT_S}`;
+export function buildConnectionUri(parts: ConnectionUriParts): string {
+  const query = `target_session_attrs=${chooseSessionAttributes(parts)}&connect_timeout=${CONNECT_TIMEOUT_S}`;
   return `${buildBaseUri(parts)}?${[query, ...tlsParameters(parts)].join('&')}`;
 }
 

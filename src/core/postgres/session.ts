@@ -7,8 +7,9 @@
 /**
  * Selects a set of session options. `program` is for PostgreSQL's client programs, which set their
  * own output formats. `user` contains only options that any role is allowed to set.
+ * `administrator` is for `pgswarm psql --superuser`, and only disables the timeouts.
  */
-export type SessionKind = 'superuser' | 'replication' | 'program' | 'user';
+export type SessionKind = 'superuser' | 'replication' | 'program' | 'user' | 'administrator';
 
 interface SessionSetting {
   readonly name: string;
@@ -17,16 +18,20 @@ interface SessionSetting {
   readonly since?: number;
 }
 
+const TIMEOUTS: readonly SessionSetting[] = [
+  { name: 'statement_timeout', value: '0' },
+  { name: 'transaction_timeout', value: '0', since: 17 },
+  { name: 'idle_in_transaction_session_timeout', value: '0' },
+  { name: 'idle_session_timeout', value: '0' },
+];
+
 /** Overrides settings that could terminate a session or prevent it from starting. */
 const CONNECTION_SETTINGS: readonly SessionSetting[] = [
   { name: 'role', value: 'none' },
   { name: 'local_preload_libraries', value: '' },
   { name: 'post_auth_delay', value: '0' },
   { name: 'exit_on_error', value: 'off' },
-  { name: 'statement_timeout', value: '0' },
-  { name: 'transaction_timeout', value: '0', since: 17 },
-  { name: 'idle_in_transaction_session_timeout', value: '0' },
-  { name: 'idle_session_timeout', value: '0' },
+  ...TIMEOUTS,
   { name: 'tcp_user_timeout', value: '0' },
   // Override the default isolation level, because a standby rejects all queries in serializable
   // transactions.
@@ -77,6 +82,7 @@ const SETTINGS: Readonly<Record<SessionKind, readonly SessionSetting[]>> = {
   replication: [...CONNECTION_SETTINGS, ...QUERY_SETTINGS],
   program: [...CONNECTION_SETTINGS, ...SUPERUSER_ONLY, READ_WRITE],
   user: CONNECTION_SETTINGS,
+  administrator: TIMEOUTS,
 };
 
 /** The value for libpq's `options` parameter, or for the same field of the startup message. */

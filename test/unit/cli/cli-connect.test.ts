@@ -29,6 +29,35 @@ describe('pgswarm connect --with-password', () => {
   });
 });
 
+describe('pgswarm connect --direct', () => {
+  const role = { password: 'generated', memberOf: [], connectionLimit: -1 } as const;
+  const roles = [
+    { ...role, name: 'reports', settings: { default_transaction_read_only: 'on' } },
+    { ...role, name: 'plain', settings: {} },
+    { ...role, name: 'writer', settings: { default_transaction_read_only: 'off' } },
+  ];
+  const settings = { default_transaction_read_only: 'true' };
+  const databases = [{ name: 'old', owner: 'app', extensions: [], connectionLimit: -1, settings }];
+
+  for (const [as, database, format, expected] of [
+    ['reports', 'app', 'uri', 'target_session_attrs=primary'],
+    ['reports', 'app', 'env', 'PGTARGETSESSIONATTRS=primary'],
+    ['reports', 'app', 'django', "'target_session_attrs': 'primary'"],
+    ['reports', 'app', 'jdbc', 'targetServerType=preferPrimary'],
+    ['plain', 'old', 'uri', 'target_session_attrs=primary'],
+    ['plain', 'app', 'uri', 'target_session_attrs=read-write'],
+    ['writer', 'old', 'uri', 'target_session_attrs=read-write'],
+  ] as const) {
+    it(`prints ${expected} for ${as} in ${database}`, async () => {
+      const credentials = () => Promise.resolve({ owner: as, database, password: PASSWORD });
+      const output = recordingOutput();
+      const made = { ...(await world(running({ roles, databases }))), credentials };
+      await run(portsOf(made, output), 'orders', { role: 'rw', as, format, direct: true });
+      expect(output.text()).to.include(expected);
+    });
+  }
+});
+
 describe('pgswarm connect --secret', () => {
   const endpoint = {
     port: 6432,
