@@ -133,6 +133,15 @@ export const createDumpCommand = (run: ActionFactory): Command =>
         'dump only these tables and their partitions; can be repeated',
         collectOptionValues,
       )
+      .option('--data-only', 'dump only rows and sequence values, for tables that exist')
+      .addOption(
+        new Option(
+          '--into <NAME>',
+          "dump one table's rows as a new table with this name, beside the original",
+        )
+          .conflicts('format')
+          .implies({ transaction: true }),
+      )
       .addOption(
         new Option('--format <FORMAT>', "pg_dump's output format")
           .choices(DUMP_FORMATS)

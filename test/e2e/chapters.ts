@@ -135,6 +135,7 @@ export const DOCUMENTED_COMMANDS: Readonly<Record<string, readonly string[]>> = 
   restores: [
     'pgswarm dump orders --table coupons --time 2026-11-21T17:14:59Z --transaction',
     'pgswarm dump orders --table coupons --time 2026-11-21T17:14:59Z --transaction | pgswarm psql orders --superuser',
+    "pgswarm dump orders --table coupons --time '10m ago' --into coupons_before | pgswarm psql orders --superuser",
     'pgswarm dump orders --database shop --time 2026-11-21T17:14:59Z --format custom | pgswarm load orders - --database shop --replace --yes',
     'pgswarm restore orders --preview --time 2026-11-21T17:14:59Z',
     'pgswarm psql orders --preview',

@@ -59,7 +59,7 @@ export class Terminal {
       .replace('--name quickstart', `--name ${this.#deployment.lab.name}`)
       .replace(/\S*(pair|orders|a)\.yaml/, this.#pair)
       .replace(/\S*(restored|b)\.yaml/, this.#restored)
-      .replace(/--time \S+/, `--time ${this.known.moment}`)
+      .replace(/--time ('.*?'|\S+)/, `--time ${this.known.moment}`)
       .replace(/--xid \S+/, `--xid ${this.known.xid}`)
       .replace(
         'site.recovery',

@@ -1,8 +1,9 @@
 import { writeFileSync } from 'node:fs';
-import { type Readable } from 'node:stream';
+import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { expect } from 'chai';
 import { createDockerStreamDemuxer } from '../../src/adapters/frames';
+import { localConnectionArguments, runPostgresClient } from '../../src/adapters/postgres/clients';
 import {
   type StreamedDumpRequest,
   type StreamedDumpResult,
@@ -67,6 +68,83 @@ describe('a streamed dump', function () {
     const { text, error } = await read(dump({ schemas: ['s'], tables: ['t'] }));
     expect(error).to.equal(null);
     expect(text).to.include('in a partition').and.not.include('in public');
+  });
+
+  describe('for a table that is in use', () => {
+    const inShop = { database: 'rows' };
+    const inRows = (text: string) => sql(text, inShop);
+    const take = async (fields: Partial<StreamedDumpRequest>): Promise<string> => {
+      const { text, error } = await read(dump({ ...inShop, ...fields }));
+      expect(error).to.equal(null);
+      return text;
+    };
+    const feed = (script: string) =>
+      runPostgresClient(
+        'psql',
+        [...localConnectionArguments(source.address), '-Xq', '--set=ON_ERROR_STOP=on', 'rows'],
+        { binDirectory: source.binDirectory, input: Readable.from([script]) },
+      );
+
+    before(async () => {
+      await sql('create database rows');
+      await sql('create role clerk');
+      await sql("alter database rows set datestyle = 'SQL, DMY'");
+      await sql('alter database rows set extra_float_digits = 0');
+      await inRows(`create schema "My s"; create type "My s".mood as enum ('ok');
+        create table "My s"."O'rders" (id int generated always as identity, gone int, note text,
+          ratio float8, day date, mood "My s".mood, twice int generated always as (id * 2) stored)
+          partition by range (id);
+        create table "My s".low partition of "My s"."O'rders" default;
+        alter table "My s"."O'rders" drop gone, owner to clerk;
+        insert into "My s"."O'rders" (note, ratio, day, mood)
+          values (E'\\\\.\\nMüller\\t:source', 0.1::float8 + 0.2, '2026-02-01', 'ok'), (null, null, null, null);
+        create table tickets (id serial primary key, down int generated always as identity (increment -1));
+        create table untouched (id serial); insert into untouched default values;
+        insert into tickets select from generate_series(1, 3)`);
+    });
+
+    it('brings back all rows beside the table', async () => {
+      const script = await take({ tables: ['"My s"."O\'rders"'], into: "Old 'rows'" });
+      const [table, copy] = [`"My s"."O'rders"`, `"My s"."Old 'rows'"`];
+      await feed(script);
+      const rowsOf = (name: string) =>
+        inRows(`set extra_float_digits = 3; select json_agg(t order by id) from ${name} t`);
+      expect(await rowsOf(copy))
+        .to.equal(await rowsOf(table))
+        .and.include('0.30000000000000004');
+      expect(await inRows("select tableowner from pg_tables where tablename ~ '^Old'")).to.equal(
+        'clerk',
+      );
+    });
+
+    it('refuses to put several tables into one', async () => {
+      for (const tables of [[], ['tickets', 'untouched']]) {
+        const { text, error } = await read(dump({ ...inShop, tables, into: 'old' }));
+        expect([text, error]).to.deep.equal([
+          '',
+          '--into requires a --table that matches exactly one table',
+        ]);
+      }
+    });
+
+    it('adds only the rows, and moves sequences only forward', async () => {
+      const script = await take({ tables: ['tickets'], isDataOnly: true });
+      expect(script).not.to.include('untouched');
+      const insert = 'insert into tickets default values';
+      const list = "select string_agg(id || '/' || down, ' ' order by id) from tickets";
+      await inRows(`truncate tickets; ${insert}`);
+      await feed(script);
+      await inRows(insert);
+      expect(await inRows(list)).to.equal('1/-1 2/-2 3/-3 4/-4 5/-5');
+      await inRows('truncate tickets restart identity');
+      await feed(script);
+      await inRows(insert);
+      expect(await inRows(list)).to.equal('1/-1 2/-2 3/-3 4/-4');
+      const whole = await take({ isDataOnly: true });
+      expect(whole.match(/setval.*/g))
+        .to.have.lengthOf(4)
+        .and.satisfy((lines: string[]) => lines.every((line) => line.includes('WHERE last_value')));
+    });
   });
 
   async function expectRefusal(fields: Partial<StreamedDumpRequest>, words: string): Promise<void> {

@@ -6,10 +6,12 @@ import {
   type StreamedDumpResult,
 } from '../../core/backups/streamed-dump';
 import { errorMessage } from '../../core/base/errors';
+import { omitUndefined } from '../../core/base/objects';
+import { PROTOCOL_0_6_0 } from '../../core/model/protocol';
 import { type ClusterState } from '../../core/model/state';
 import { cancelOperations } from '../../core/reconcile/transitions/cancellation';
 import { type DumpRelayRequest } from '../../operator/dump-relay';
-import { readActiveSpec, readState } from '../cluster';
+import { loadCluster, readActiveSpec, readState } from '../cluster';
 import { writeDumpOutput } from '../dump-output';
 import { createCommandError } from '../exit';
 import { queryLeaderWithRetry } from '../operator/leader';
@@ -24,6 +26,8 @@ export interface DumpOptions extends PreviewCommandOptions {
   readonly schema?: readonly string[];
   readonly table?: readonly string[];
   readonly format: StreamedDumpRequest['format'];
+  readonly dataOnly?: boolean;
+  readonly into?: string;
   readonly output?: string;
   readonly transaction?: boolean;
   readonly preview?: boolean;
@@ -50,6 +54,17 @@ export async function run(ports: CliPorts, cluster: string, options: DumpOptions
       'ChoiceRefused',
       `The ${format} format is binary. Specify a file with --output.`,
     );
+  }
+  if (options.dataOnly === true || options.into !== undefined) {
+    const { servers } = (await loadCluster(ports, cluster)).view;
+    // An older server would ignore these options.
+    const old = servers.find(
+      ({ lastReport }) => (lastReport?.protocol ?? Infinity) < PROTOCOL_0_6_0,
+    );
+    if (old !== undefined) {
+      const sentence = `--data-only and --into require version 0.6.0 on ${old.name}. To update it, run: pgswarm upgrade ${cluster}`;
+      throw createCommandError('ChoiceRefused', sentence);
+    }
   }
   const hasTarget = RECOVERY_TARGET_OPTIONS.some((name) => options[name] !== undefined);
   const chunks = (hasTarget ? dumpAtTarget : dump)(ports, cluster, options);
@@ -136,7 +151,10 @@ async function* dump(
     acceptDataLoss: acceptsDataLoss = false,
   } = options;
   const { server, id } = chooseSource(state, options.preview === true);
-  const request = { database, schemas, tables, format, preview: previewId ?? id, acceptsDataLoss };
+  const request = {
+    ...{ database, schemas, tables, format, preview: previewId ?? id, acceptsDataLoss },
+    ...omitUndefined({ isDataOnly: options.dataOnly, into: options.into }),
+  };
   try {
     yield* readDump(ports, { cluster, uid: state.uid, server, dump: request });
   } catch (error) {

@@ -15,6 +15,9 @@ export interface StreamedDumpRequest {
   readonly preview: string | null;
   /** Whether to dump even if rows would be omitted. */
   readonly acceptsDataLoss?: boolean;
+  readonly isDataOnly?: boolean;
+  /** The name of a new table that the dump creates for the rows of the one selected table. */
+  readonly into?: string;
 }
 
 /** Ends every dump, in the frame type that Docker uses for standard error. */

@@ -2,7 +2,7 @@
  * Runs pg_dump for `pgswarm dump`. It runs beside the server, because only this image is certain to have the
  * server's major version.
  */
-import { Transform, type Readable, type Writable } from 'node:stream';
+import { Readable, Transform, type Writable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import { encodeFrame } from '../../adapters/frames';
 import { runPostgresClient, type ClientProgramOptions } from '../../adapters/postgres/clients';
@@ -12,6 +12,7 @@ import { detectPostgresMajorVersion } from '../../adapters/postgres/new-data-dir
 import {
   buildStreamedDumpArguments,
   DUMP_KEEPALIVE_MS,
+  listTablePatterns,
   TABLE_AND_CHILDREN_SINCE,
   type StreamedDumpRequest,
   type StreamedDumpResult,
@@ -21,6 +22,12 @@ import {
   describeOmittedRows,
   type OmissionRisk,
 } from '../../core/backups/omitted-rows';
+import {
+  buildSequenceAdvancesSql,
+  buildSequenceNamesSql,
+  buildTableCopyScript,
+  ROW_DUMP_SETTINGS,
+} from '../../core/backups/row-dumps';
 import { errorMessage, OperatingError } from '../../core/base/errors';
 
 const MAX_WARNINGS = 50;
@@ -82,6 +89,20 @@ async function runDump(
   if (request.acceptsDataLoss !== true) {
     await assertNoOmittedRows(request, isPartial ? all : null, options);
   }
+  if (request.into !== undefined) {
+    const script = buildTableCopyScript(await findOnlyTable(request, options), request.into);
+    return printQuery(script, { ...options, output });
+  }
+  const advancesSequences = request.isDataOnly === true && request.format === 'plain';
+  const oids =
+    advancesSequences && isPartial ? await listSelectedOids(all, options, 'SEQUENCE') : null;
+  const sequences = advancesSequences
+    ? await queryList<string>(buildSequenceNamesSql(oids), options)
+    : [];
+  const omitted = [
+    ...(request.isDataOnly === true ? ['--data-only'] : []),
+    ...sequences.map((name) => `--exclude-table-data=${name}`),
+  ];
   const dump = {
     address: { ...address, database: request.database },
     signal,
@@ -91,12 +112,35 @@ async function runDump(
     const gate = holdUntilChecked(guard, output);
     try {
       const streams = { signal: guard.signal, output: gate, onLine };
-      await runPostgresClient('pg_dump', [...all, ...dumpArguments], { ...options, ...streams });
+      await runPostgresClient('pg_dump', [...all, ...omitted, ...dumpArguments], {
+        ...options,
+        ...streams,
+      });
       await finished(gate.end());
     } finally {
       gate.unpipe(output).destroy();
     }
   });
+  if (advancesSequences) await printQuery(buildSequenceAdvancesSql(oids), { ...options, output });
+}
+
+async function printQuery(script: string, options: ClientProgramOptions): Promise<void> {
+  await runPostgresClient('psql', ['-XAtq', '--set=ON_ERROR_STOP=on'], {
+    ...options,
+    settings: ROW_DUMP_SETTINGS,
+    input: Readable.from([script]),
+  });
+}
+
+async function findOnlyTable(
+  request: StreamedDumpRequest,
+  options: ClientProgramOptions,
+): Promise<string> {
+  const selection = listTablePatterns(request).map((pattern) => `--table=${pattern}`);
+  const [oid, ...others] = selection.length === 0 ? [] : await listSelectedOids(selection, options);
+  if (oid !== undefined && others.length === 0) return oid;
+  const message = '--into requires a --table that matches exactly one table';
+  throw new OperatingError('refused', 'ProgramFailed', message);
 }
 
 /** pg_dump writes nothing before it holds its locks. A rejected attempt must not reach the client. */
@@ -116,15 +160,16 @@ function holdUntilChecked({ signal, check }: DumpGuard, output: Writable): Trans
 async function listSelectedOids(
   selection: readonly string[],
   options: ClientProgramOptions,
+  type: 'TABLE' | 'SEQUENCE' = 'TABLE',
 ): Promise<readonly string[]> {
   const schema = await runPostgresClient(
     'pg_dump',
     [...selection, '--format=plain', '--section=pre-data', '--verbose'],
     options,
   );
-  const table =
-    /^-- TOC entry \d+ \(class 1259 OID (\d+)\)\n(?:-- Dep.*\n)?-- Name: [^\n]*; Type: (?:FOREIGN )?TABLE;/gm;
-  return [...schema.matchAll(table)].map(([, oid = '']) => oid);
+  const entry =
+    /^-- TOC entry \d+ \(class 1259 OID (\d+)\)\n(?:-- Dep.*\n)?-- Name: [^\n]*; Type: (?:FOREIGN )?(TABLE|SEQUENCE);/gm;
+  return [...schema.matchAll(entry)].flatMap(([, oid = '', found]) => (found === type ? oid : []));
 }
 
 async function listChildTables(
