@@ -21,6 +21,7 @@ import { type ClusterStatusResponse } from '../operator/operator';
 import { type Store, type StoredRecord } from '../core/model/ports';
 import { createCommandError } from './exit';
 import { type CliPorts, type SwarmConnection } from './ports';
+import { withAdoptedDatabase } from '../core/databases/adopted-database';
 import { withActiveMembers } from '../core/availability/membership/members';
 
 /** The dependencies needed to load a cluster. */
@@ -75,7 +76,9 @@ export const readState = (
 export async function readActiveSpec(store: Store, cluster: string): Promise<Spec> {
   const { spec } = (await readSpec(store, cluster)).value;
   const state = await readState(store, cluster);
-  return state === null ? spec : withActiveMembers(spec, state.value);
+  return state === null
+    ? spec
+    : withActiveMembers(withAdoptedDatabase(spec, state.value), state.value);
 }
 
 /** Loads a cluster using its stored spec. */

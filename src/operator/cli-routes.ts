@@ -174,10 +174,10 @@ function roleCredentials(
   keyring: Keyring,
   { cluster, role }: { readonly cluster: string; readonly role: string },
 ): DatabaseCredentials {
-  const { spec, uid, key, passwordsChanged } = operator.controller(cluster);
+  const { loginSpec: spec, uid, key, passwordsChanged } = operator.controller(cluster);
   const secrets = uid === null ? null : keyring.secrets(cluster, uid, key);
   if (spec === null || secrets === null) throw notCreatedYet(cluster);
-  const { roles = [], databases = [], postgres } = spec.value.spec;
+  const { roles = [], databases = [], postgres } = spec;
   if (role === postgres.owner) return credentials(operator, keyring, cluster);
   const declared = roles.find(({ name }) => name === role);
   if (declared === undefined) {
@@ -227,7 +227,7 @@ async function superuserCredentials(
   keyring: Keyring,
   { cluster, by }: { readonly cluster: string; readonly by: string },
 ): Promise<DatabaseCredentials> {
-  const { spec, uid, key, isEncrypted } = operator.controller(cluster);
+  const { loginSpec: spec, uid, key, isEncrypted } = operator.controller(cluster);
   const secrets = uid === null ? null : keyring.secrets(cluster, uid, key);
   const { primary = null, servers = [] } = operator.getStatus(cluster).status ?? {};
   if (spec === null || secrets === null || primary === null) throw notCreatedYet(cluster);
@@ -238,7 +238,7 @@ async function superuserCredentials(
     requestSuperuserLogin(request),
     admitSuperuserOnStandbys(request, standbys),
   ]);
-  const { database } = spec.value.spec.postgres;
+  const { database } = spec.postgres;
   const { role: owner, password } = login;
   return { owner, database, password, isChanged: false, standbyErrors, isEncrypted };
 }
@@ -270,10 +270,10 @@ function notCreatedYet(cluster: string): OperatingError {
 }
 
 function credentials(operator: Operator, keyring: Keyring, cluster: string): DatabaseCredentials {
-  const { spec, uid, key, isPasswordChanged: isChanged } = operator.controller(cluster);
+  const { loginSpec: spec, uid, key, isPasswordChanged: isChanged } = operator.controller(cluster);
   const secrets = uid === null ? null : keyring.secrets(cluster, uid, key);
   if (spec === null || secrets === null) throw notCreatedYet(cluster);
-  const { owner, database } = spec.value.spec.postgres;
+  const { owner, database } = spec.postgres;
   const controller = operator.controller(cluster);
   const login = controller.login(owner);
   const isUnverified = controller.isPasswordUnverified(owner);

@@ -34,6 +34,14 @@ describe('an import on a real Swarm', function () {
     await deployment.until(CLUSTER, expected, ({ conditions }) =>
       conditions.some(({ reason }) => reason === expected),
     );
+  const writeImportedFile = (more = ''): string =>
+    deployment.file(
+      'imported.yaml',
+      readFileSync(writeImportFile(deployment, more), 'utf8').replace(
+        /^ {2}bootstrap:\n( {4}.*\n)+/m,
+        '',
+      ),
+    );
   const slots = async (): Promise<unknown> =>
     await queryOnce(uri(SOURCE_PORT, 'postgres'), 'select slot_name from pg_replication_slots');
 
@@ -103,9 +111,12 @@ describe('an import on a real Swarm', function () {
   });
 
   it('keeps following after a switchover, and loses no write in the cutover', async () => {
-    expect(
-      await deployment.mustPgswarm('apply', '-f', writeImportFile(deployment), '--wait=300'),
-    ).to.include('shop follows its source');
+    const text = readFileSync(writeImportFile(deployment), 'utf8');
+    const file = deployment.file('unnamed.yaml', text.replace(/^ +(database|owner): shop\n/gm, ''));
+    expect(readFileSync(file, 'utf8')).not.to.include('database:');
+    expect(await deployment.mustPgswarm('apply', '-f', file, '--wait=300')).to.include(
+      'shop follows its source',
+    );
     await deployment.mustPgswarm('promote', CLUSTER, 'pg2');
     await oldClient!.untilWritten(20);
     expect(oldClient!.errors).to.deep.equal([]);
@@ -113,9 +124,13 @@ describe('an import on a real Swarm', function () {
     try {
       await deployment.mustPgswarm('cutover', CLUSTER, '--yes');
       await newClient.untilWritten(20);
+      await deployment.until(CLUSTER, 'the backup', ({ backups }) => backups.length > 0);
+      await deployment.until(CLUSTER, 'the cleanup', (status) => status.import?.phase === 'done');
+      await deployment.ready(CLUSTER, 'pg2');
     } finally {
       await newClient.stop();
     }
+    expect(await deployment.mustPgswarm('connect', CLUSTER)).to.match(/\/\/shop@[^/]+\/shop\b/);
     await oldClient!.stop();
     expect(oldClient!.errors.at(-1)).to.include('not currently accepting connections');
     expect(newClient.answers[0]!.atMs).to.be.above(oldClient!.answers.at(-1)!.atMs);
@@ -126,12 +141,13 @@ describe('an import on a real Swarm', function () {
       )) as { id: number }[];
       expect(rows.map(({ id }) => id)).to.include.members(acknowledged);
     }
-    await deployment.until(CLUSTER, 'the cleanup', (status) => status.import?.phase === 'done');
     expect(await slots()).to.deep.equal([]);
   });
 
-  it("takes a backup, and leaves the source's network and secret", async () => {
-    await deployment.until(CLUSTER, 'the backup', ({ backups }) => backups.length > 0);
+  it("leaves the source's network and secret when the import is removed from the file", async () => {
+    const file = writeImportedFile();
+    expect(await deployment.mustPgswarm('plan', '-f', file)).to.match(/switch/);
+    await deployment.mustPgswarm('apply', '-f', file, '--wait=300');
     await deployment.until(CLUSTER, 'the update', ({ conditions }) =>
       conditions.some(({ type, status }) => type === 'UpToDate' && status === 'True'),
     );
@@ -146,7 +162,7 @@ describe('an import on a real Swarm', function () {
 
   it('serves the application under its old host name, user and password', async () => {
     await deployment.docker(['service', 'rm', OLD_SERVICE]);
-    // The update after the cutover has switched over to the declared primary.
+    // The update has switched over to the declared primary.
     await deployment.ready(CLUSTER, 'pg1');
     const output = await eventually(
       async () =>
@@ -183,13 +199,9 @@ describe('an import on a real Swarm', function () {
         'pgswarm-shop-pg2_rw',
       ]);
     const before = await containers();
-    await deployment.mustPgswarm(
-      'apply',
-      '-f',
-      writeImportFile(deployment, '  image: pgswarm:absent\n'),
-    );
+    await deployment.mustPgswarm('apply', '-f', writeImportedFile('  image: pgswarm:absent\n'));
     await untilReason('ImageUnavailable');
-    await deployment.mustPgswarm('apply', '-f', writeImportFile(deployment), '--wait=120');
+    await deployment.mustPgswarm('apply', '-f', writeImportedFile(), '--wait=120');
     expect(await containers()).to.equal(before);
     expect(await deployment.docker(['service', 'ls'])).not.to.include('_image');
   });

@@ -194,7 +194,9 @@ describe('the record of declared objects', () => {
     const copy = { hasInheritedData: true, key: 'copy' } as const;
     await apply(source, { hasInheritedData: true });
     clusters += 1;
-    const missingDatabases = [{ name: 'app', existing: { count: 1, names: ['shop (owner web)'] } }];
+    const missingDatabases = [
+      { name: 'app', existing: { count: 1, names: ['shop (owner web)'] }, only: source },
+    ];
     expect(await apply({}, copy)).to.deep.include({ missingDatabases });
     expect(await apply({}, { key: 'copy' })).to.deep.include({ missingDatabases });
     expect(await apply(source, copy)).not.to.have.property('missingDatabases');

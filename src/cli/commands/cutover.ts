@@ -34,6 +34,11 @@ export async function run(
   const { view } = await loadCluster(ports, cluster);
   requireFollowing(view.state, options);
   if (!isCancel) warnAboutStandbys(ports, view);
+  if (!isCancel && view.spec.bootstrap === undefined) {
+    ports.output.note(
+      "The file no longer has `bootstrap`, so a rolling update after the cutover removes the source's secret from the servers, and closes client connections.",
+    );
+  }
   const warning = describeConsequences(cluster, options);
   await requireConfirmation(ports, warning, cluster, options.yes);
   try {
@@ -181,5 +186,6 @@ function printSuccess({ output }: CliPorts, cluster: string, { missing }: Cutove
   const source = missing === undefined ? ', and the source does not' : '';
   output.print(`Cluster ${cluster} now accepts clients${source}.`);
   for (const text of missing ?? []) output.note(`warning: ${text}`);
+  output.print(`For the connection URI, run: pgswarm connect ${cluster}`);
   output.print(`A backup starts now. To follow it, run: pgswarm status ${cluster}`);
 }

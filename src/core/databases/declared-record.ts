@@ -199,8 +199,13 @@ export const listMissingDatabases = (
     .filter(({ name }) => !observed.some((each) => each.name === name))
     .map(({ name, oid, dropLsn }) => {
       if (oid !== null) return { name, ...(dropLsn == null ? {} : { dropLsn }) };
+      const [first, ...others] = listCandidates(observed);
       const names = listCandidates(observed)
         .map((each) => `${each.name} (owner ${each.owner})`)
         .toSorted();
-      return { name, existing: { count: names.length, names: names.slice(0, MAX_LISTED_NAMES) } };
+      return {
+        name,
+        existing: { count: names.length, names: names.slice(0, MAX_LISTED_NAMES) },
+        ...(first && others.length === 0 && { only: { database: first.name, owner: first.owner } }),
+      };
     });

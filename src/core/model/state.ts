@@ -1,5 +1,6 @@
 import {
   type LoginRotations,
+  type InitialDatabase,
   type MissingDatabase,
   type TruncatedNameList,
 } from '../postgres/types';
@@ -170,6 +171,8 @@ export interface ClusterState {
    * progress or the servers have not switched to the new keys yet.
    */
   readonly key: string | null;
+  /** The imported database that stands for the default one. See `withAdoptedDatabase`. */
+  readonly adoptedDatabase: InitialDatabase | null;
   /** The declared databases that a primary last reported as missing. */
   readonly missingDatabases: readonly MissingDatabase[];
   /** While set, the operator takes no action but continues to grant leases. */
@@ -686,6 +689,7 @@ export const STATE_DEFAULTS = {
   logins: null,
   inheritedPasswords: null,
   key: null,
+  adoptedDatabase: null,
   missingDatabases: [],
   reclones: {},
   fileLoads: [],

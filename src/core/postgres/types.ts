@@ -99,4 +99,12 @@ export interface MissingDatabase {
   readonly dropLsn?: Lsn;
   /** Present if the restored or imported data lacks the database. Lists those that the data has. */
   readonly existing?: TruncatedNameList;
+  /** Present if `existing` lists exactly one database. */
+  readonly only?: InitialDatabase;
+}
+
+/** The values of `postgres.database` and `postgres.owner`. */
+export interface InitialDatabase {
+  readonly database: string;
+  readonly owner: string;
 }

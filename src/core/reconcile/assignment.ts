@@ -65,6 +65,7 @@ import {
 } from '../swarm/storage/shared-storage';
 import { endpointNodes, type ServerView, type ClusterView } from '../model/situation';
 import { type DelayedStandbySpec, type ServerSpec, type Spec } from '../model/spec/spec';
+import { withAdoptedDatabase } from '../databases/adopted-database';
 import { type ClusterState } from '../model/state';
 import { isRecoverySourceMissing } from '../availability/recovery-files/identity';
 import { buildPasswordSettings } from './transitions/inherited-passwords';
@@ -138,7 +139,7 @@ function assignmentFromRecord(view: ClusterView, server: ServerView): Assignment
       ...(isUnsupported(server) ? { retention: { keep: null, maxAgeMs: null } } : {}),
       ...endpointField(effective, view),
       ...buildPasswordSettings(state),
-      ...buildLogicalSettings(view.situation.record.spec),
+      ...buildLogicalSettings(withAdoptedDatabase(view.situation.record.spec, state)),
       ...(state.key === null ? {} : { activeKey: state.key }),
       ...(runsRestoredCopy(state, server.name) ? { isIsolated: true } : {}),
     },

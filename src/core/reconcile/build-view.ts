@@ -28,6 +28,7 @@ import {
 import { type ServerSpec } from '../model/spec/spec';
 import { type ClusterState } from '../model/state';
 import { withoutUnsupportedFields } from '../model/unsupported-servers';
+import { withAdoptedDatabase } from '../databases/adopted-database';
 import { withActiveStorage } from '../swarm/storage/active';
 import {
   listServersWithoutArchive,
@@ -55,7 +56,10 @@ export function buildClusterView(situation: ClusterSnapshot, state: ClusterState
   const swarm =
     observed !== null && nowMs - observed.seenAtMs <= SWARM_STATE_MAX_AGE_MS ? observed : null;
   const version = getDataVersion(record, state);
-  const active = withActiveStorage(withActiveMembers(record.spec, state), state);
+  const active = withActiveStorage(
+    withActiveMembers(withAdoptedDatabase(record.spec, state), state),
+    state,
+  );
   const replication = omitsDurability(record.spec)
     ? resolveReplication(record.spec, state, observed?.nodes)
     : active.replication;

@@ -4,6 +4,7 @@
  */
 import { type LoginRotation } from '../../core/postgres/types';
 import { isPasswordUnverified } from '../../core/reconcile/transitions/inherited-passwords';
+import { withAdoptedDatabase } from '../../core/databases/adopted-database';
 import { createActor, type Actor } from 'xstate';
 import { decide, type Decision } from '../../core/reconcile/decide';
 import { OperatingError, errorMessage, type ErrorKind } from '../../core/base/errors';
@@ -34,7 +35,7 @@ import {
 } from '../../core/model/situation';
 import { listOverlayFaults } from '../../core/reporting/doctor/overlay-faults';
 import { isCutOff, type OverlayView } from '../../core/availability/overlay/links';
-import { type SpecRecord } from '../../core/model/spec/spec';
+import { type Spec, type SpecRecord } from '../../core/model/spec/spec';
 import { type ClusterState } from '../../core/model/state';
 import {
   buildClusterStatus,
@@ -262,6 +263,12 @@ export class ClusterController implements ClusterReconcileLoop {
 
   get spec(): StoredRecord<SpecRecord> | null {
     return this.#records.spec;
+  }
+
+  /** The spec with the default database that is in effect. */
+  get loginSpec(): Spec | null {
+    const { spec, state } = this.#records;
+    return spec && withAdoptedDatabase(spec.value.spec, state ?? { adoptedDatabase: null });
   }
 
   /**

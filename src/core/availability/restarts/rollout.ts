@@ -12,9 +12,6 @@ import { isReplicatingAsConfigured, isStreamingUnobserved } from '../replication
 import { deferredParameters, pendingRestartParameters } from './pending';
 import { type ServerView, type ClusterView } from '../../model/situation';
 import { isSameImage, readServiceImage } from '../../swarm/services/image';
-import { findImportSource } from '../../model/import-task';
-import { mountsSecret } from '../../swarm/services/user-settings';
-import { IMPORT_SECRET_FILE } from '../../base/names';
 
 /**
  * Returns the standbys that are not fenced and are allowed to become primary, even if they are not
@@ -145,8 +142,8 @@ function isBehindLimits({ state, servers, primary }: ClusterView, name: string):
 }
 
 /**
- * Whether the server's container is being replaced for a new image or root key, or because an import
- * has ended. Requesting one of these accepts that commits pause.
+ * Whether the server's container is being replaced for a new image or root key. Requesting one of
+ * these accepts that commits pause.
  */
 function isUpdateRequested(
   { spec, state, servers, situation }: ClusterView,
@@ -154,8 +151,6 @@ function isUpdateRequested(
 ): boolean {
   if (state.key !== null || situation.fingerprints?.next !== undefined) return true;
   const service = servers.find((each) => each.name === name)?.service ?? undefined;
-  const hasImportEnded = findImportSource(spec, state).importSource === undefined;
-  if (hasImportEnded && mountsSecret(service?.spec, IMPORT_SECRET_FILE)) return true;
   const image = readServiceImage(service);
   const wanted = spec.image ?? state.image;
   return wanted !== null && image != null && !isSameImage(wanted, image);

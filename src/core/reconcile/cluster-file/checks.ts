@@ -438,6 +438,12 @@ const RESERVED_OWNERS = [
 /** Keywords in `pg_hba.conf` that must not be used as the name of the database or its owner. */
 const HBA_WORDS = ['sameuser', 'samerole', 'samegroup'];
 
+export const isValidInitialDatabase = (name: string): boolean =>
+  checkReservedName('', name, [...RESERVED_DATABASES, ...HBA_WORDS]).length === 0;
+
+export const isValidInitialOwner = (name: string): boolean =>
+  checkReservedName('', name, [...RESERVED_OWNERS, ...HBA_WORDS]).length === 0;
+
 function checkPostgres(spec: SpecDraft): ValidationFinding[] {
   const { database, owner, parameters, hba } = spec.postgres ?? {};
   const at = 'spec.postgres';

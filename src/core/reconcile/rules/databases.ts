@@ -6,7 +6,7 @@ import {
   describeMissingDatabase,
   summarizeMissingDatabase,
 } from '../../databases/declared-messages';
-import { type MissingDatabase } from '../../postgres/types';
+import { type InitialDatabase, type MissingDatabase } from '../../postgres/types';
 import { formatResyncHint } from '../../databases/subscriptions';
 import {
   findSubscriptionDataLoss,
@@ -14,6 +14,8 @@ import {
 } from '../../availability/replication/lost-changes';
 import { type ClusterView } from '../../model/situation';
 import { type ClusterState, type DataLoss } from '../../model/state';
+import { hasDefaultDatabase } from '../../databases/adopted-database';
+import { isValidInitialDatabase, isValidInitialOwner } from '../cluster-file/checks';
 import { rule, type Rule } from './rule';
 import { formatNameList } from '../../postgres/contents';
 import { type Reason } from '../../base/reasons';
@@ -102,13 +104,27 @@ function describeMissingChanges(
  * The state record applies until a primary has checked the databases of the current spec. Only that
  * primary knows whether a drop is still the latest.
  */
-function listMissingDatabases({ spec, state, primary }: ClusterView): readonly MissingDatabase[] {
+function listReportedDatabases({ spec, state, primary }: ClusterView): readonly MissingDatabase[] {
   const report = primary?.asPrimary == null ? undefined : primary.report?.declared;
   const recorded = state.missingDatabases.map(({ dropLsn: _, ...database }) => database);
   const missingDatabases = (report?.isDone === true ? report.missingDatabases : recorded) ?? [];
   const declared = [spec.postgres.database, ...(spec.databases ?? []).map(({ name }) => name)];
   return missingDatabases.filter(({ name }) => declared.includes(name));
 }
+
+/** A copy of another cluster is excluded, because pgswarm would replace its owner's password. */
+function findDatabaseToAdopt(view: ClusterView): InitialDatabase | null {
+  const { spec, state } = view;
+  if (state.inheritedPasswords === null || !hasDefaultDatabase(spec)) return null;
+  const only = listReportedDatabases(view).find((each) => each.only !== undefined)?.only;
+  if (only === undefined || !isValidInitialDatabase(only.database)) return null;
+  return isValidInitialOwner(only.owner) ? only : { ...only, owner: spec.postgres.owner };
+}
+
+const listMissingDatabases = (view: ClusterView): readonly MissingDatabase[] =>
+  listReportedDatabases(view).filter(
+    ({ only }) => only === undefined || findDatabaseToAdopt(view) === null,
+  );
 
 function describeMissingDatabaseChange(view: ClusterView): string | null {
   const [before, after] = [view.state.missingDatabases, listMissingDatabases(view)];
@@ -124,6 +140,17 @@ function describeMissingDatabaseChange(view: ClusterView): string | null {
 }
 
 export const databaseRules: readonly Rule[] = [
+  rule<InitialDatabase>({
+    id: 'databases-adopt',
+    about: 'Makes the only imported database the default, if the cluster file names none.',
+    when: findDatabaseToAdopt,
+    because: ({ database }) => `${database} is the only database in the imported data`,
+    update: (adoptedDatabase, { state }) => ({
+      next: { ...state, adoptedDatabase },
+      summary: 'record the default database',
+      message: `${adoptedDatabase.database} is now the default database, with the login ${adoptedDatabase.owner}`,
+    }),
+  }),
   rule<readonly MissingDatabase[]>({
     id: 'databases-missing',
     about: 'A declared database was dropped, or the restored or imported data lacks it.',

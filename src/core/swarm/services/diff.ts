@@ -43,11 +43,8 @@ const isUnwanted = (path: string, wantedPaths: ReadonlySet<string>): boolean =>
 
 const LOG_DRIVER = 'log driver';
 
-/** The description that `diffServiceSpec` returns for an unwanted mount. */
-export const describeUnexpectedMount = (target: string): string =>
-  describeUnexpected(`mount ${target}`);
-
-const describeUnexpected = (path: string): string => `${path} not in the spec`;
+/** The description that `diffServiceSpec` returns for an unwanted setting. */
+export const describeUnexpected = (path: string): string => `${path} not in the spec`;
 
 interface Fact {
   readonly path: string;

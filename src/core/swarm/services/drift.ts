@@ -1,7 +1,8 @@
 /** Detects Swarm services that have drifted from the spec or are being updated. */
+import { IMPORT_SECRET_FILE } from '../../base/names';
 import { type DesiredService } from '../../model/steps';
 import { RESTORE_SOURCE_MOUNT_PATH } from './desired';
-import { diffServiceSpec, describeUnexpectedMount, type NetworkIds } from './diff';
+import { diffServiceSpec, describeUnexpected, type NetworkIds } from './diff';
 import { type ObservedNetwork, type ObservedService } from '../../model/observation';
 import { type ServerView, type ClusterView } from '../../model/situation';
 import { findLastStartError, listTaskDifferences } from './tasks';
@@ -15,18 +16,20 @@ export interface ServiceDrift {
 }
 
 /**
- * The archive from which the cluster was bootstrapped stays mounted until `bootstrap` is removed, so
- * that a restore does not end with a restart. It is not kept if Docker fails to mount something,
- * because the archive may have been removed since.
+ * The archive or the import's secret from which the cluster was bootstrapped stays mounted until
+ * `bootstrap` is removed, so that a restore or an import does not end with restarts. The archive is not
+ * kept if Docker fails to mount something, because it may have been removed since.
  */
 const isKeptSourceMount = (
   path: string,
   { service, lastReport }: ServerView,
   { spec, swarm }: ClusterView,
 ): boolean =>
-  path === describeUnexpectedMount(RESTORE_SOURCE_MOUNT_PATH) &&
-  !/mount/i.test(findLastStartError(swarm, service?.name) ?? '') &&
-  (spec.bootstrap?.restore !== undefined || lastReport === null);
+  path === describeUnexpected(`secret ${IMPORT_SECRET_FILE}`)
+    ? spec.bootstrap?.import !== undefined
+    : path === describeUnexpected(`mount ${RESTORE_SOURCE_MOUNT_PATH}`) &&
+      !/mount/i.test(findLastStartError(swarm, service?.name) ?? '') &&
+      (spec.bootstrap?.restore !== undefined || lastReport === null);
 
 /** The services that differ from their desired spec, with standbys before the primary. */
 export function findServiceDrifts(view: ClusterView): readonly ServiceDrift[] {

@@ -77,7 +77,7 @@ export function mergeUserSettings(
   return mergeField('', ours, withoutPreviousSpecSettings(theirs)) as DesiredServiceSpec;
 }
 
-export function mountsSecret(serviceSpec: unknown, file: string): boolean {
+function mountsSecret(serviceSpec: unknown, file: string): boolean {
   type Secrets = readonly { readonly File?: { readonly Name?: string } }[];
   const spec = serviceSpec as
     | { readonly TaskTemplate?: { readonly ContainerSpec?: { readonly Secrets?: Secrets } } }

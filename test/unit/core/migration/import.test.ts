@@ -241,7 +241,7 @@ describe("an import's rules", () => {
     const [during, after] = [following, withTask(following, { phase: 'done' })].map(
       (situation) => buildClusterView(situation, situation.state!).desired!.services[0]!.spec,
     );
-    const attached = (spec = during!) => ({
+    const withNetworks = (spec = during!) => ({
       ...spec,
       TaskTemplate: { ...spec.TaskTemplate, Networks: [{ Target: 'apps' }, { Target: 'own' }] },
     });
@@ -250,25 +250,70 @@ describe("an import's rules", () => {
         .TaskTemplate.Networks.map(({ Target }) => Target)
         .filter((name) => !name.startsWith('pgswarm'));
     expect(diffServiceSpec(after!, during)).to.deep.equal(['secret import not in the spec']);
-    expect([networks(attached()), networks(attached(after))]).to.deep.equal([
+    expect([networks(withNetworks()), networks(withNetworks(after))]).to.deep.equal([
       ['own'],
       ['apps', 'own'],
     ]);
   });
 
-  it('detach a primary that has unlogged tables in place', () => {
-    const { services } = buildClusterView(following, following.state!).desired!;
-    const attached = withSwarm(withTask(following, { phase: 'done' }), {
-      services: following.observation.swarm!.services.map((each) => ({
-        ...each,
-        spec: services.find(({ spec }) => spec.Name === each.name)?.spec ?? each.spec,
-      })),
+  const { services } = buildClusterView(following, following.state!).desired!;
+  const attached = withSwarm(withTask(following, { phase: 'done' }), {
+    services: following.observation.swarm!.services.map((each) => ({
+      ...each,
+      spec: services.find(({ spec }) => spec.Name === each.name)?.spec ?? each.spec,
+    })),
+  });
+  const listDrifted = (situation: ClusterSnapshot): readonly string[] =>
+    findServiceDrifts(buildClusterView(situation, situation.state!)).map(
+      ({ server }) => server.name,
+    );
+  const { bootstrap: _, ...withoutImport } = attached.record.spec;
+  const edited = { ...attached, record: { ...attached.record, spec: withoutImport } };
+
+  it('restart no server until the import is removed from the file', () => {
+    expect([listDrifted(attached), listDrifted(edited)]).to.deep.equal([[], ['pg2', 'pg1']]);
+  });
+
+  describe('for a file that names no database', () => {
+    const lacking = (only: object | undefined, situation = attached): ClusterSnapshot =>
+      withReport(withState(situation, { inheritedPasswords: 'recorded' }), 'pg1', {
+        declared: {
+          ...{ isDone: true, problem: null, passwordsChanged: [] },
+          missingDatabases: [{ name: 'app', existing: { count: 1, names: ['wiki'] }, ...only }],
+        },
+      });
+    const wiki = { only: { database: 'wiki', owner: 'editor' } };
+    const reasons = (situation: ClusterSnapshot) =>
+      decide(situation).findings.map(({ condition }) => condition?.reason);
+
+    it('make the only imported database and its owner the defaults', () => {
+      const adopted = afterRecord(lacking(wiki));
+      expect(assignmentOf(adopted).settings).to.include(wiki.only);
+      expect([...reasons(lacking(wiki)), ...reasons(adopted)]).not.to.include('DatabaseNotFound');
+      const databases = [{ name: 'wiki', owner: 'app', extensions: [], connectionLimit: -1 }];
+      expect(assignmentOf(withSpec(adopted, { databases })).settings.databases).to.deep.equal([
+        { ...databases[0], owner: 'editor' },
+      ]);
     });
-    const unlogged = withReport(attached, 'pg1', {
+
+    it('never log in as postgres', () => {
+      const adopted = afterRecord(lacking({ only: { database: 'wiki', owner: 'postgres' } }));
+      expect(assignmentOf(adopted).settings).to.include({ database: 'wiki', owner: 'app' });
+    });
+
+    it('leave the choice to the user if there are several, or the data is a copy', () => {
+      expect(reasons(lacking(undefined))).to.include('DatabaseNotFound');
+      const copy = withState(lacking(wiki), { inheritedPasswords: null });
+      expect(reasons(copy)).to.include('DatabaseNotFound');
+    });
+  });
+
+  it('detach a primary that has unlogged tables in place', () => {
+    const unlogged = withReport(edited, 'pg1', {
       contents: { collations: [], slots: [], unlogged: { count: 1, names: [] } },
     });
     const { situation } = settle(unlogged);
-    expect(findServiceDrifts(buildClusterView(situation, situation.state!))).to.deep.equal([]);
+    expect(listDrifted(situation)).to.deep.equal([]);
     expect(situation.state?.term).to.equal(attached.state?.term);
   });
 

@@ -1813,7 +1813,16 @@ const CASES: readonly Case[] = [
 const ELSEWHERE = [
   ...['major-', 'indexes-uninspected', 'record-version', 'record-earlier-upgrades'],
   ...['image-check-', 'settings-', 'image-unsuitable', 'image-changes-collations'],
-  ...['cutover-', 'import-', 'rollback-', 'sync-', 'endpoint-', 'keys-', 'secrets-remove'],
+  ...[
+    'cutover-',
+    'import-',
+    'databases-adopt',
+    'rollback-',
+    'sync-',
+    'endpoint-',
+    'keys-',
+    'secrets-remove',
+  ],
   ...['failover-', 'promotion-expired', 'primary-position-store', 'subscriber-standbys-store'],
   ...['override-over', 'primary-diverged', 'promotion-terms-over', 'contract-'],
   ...['record-timeline', 'record-loss', 'record-no-loss', 'note-interruption'],
