@@ -69,7 +69,8 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
 function servePeers(dependencies: Dependencies, instance: Instance): Server {
   const { environment, secrets, machine, archive, backups, endpoints, log } = dependencies;
   const { superusers, probes, scratchRestores } = dependencies;
-  const { cluster, server, peerPort, volumeProblem } = environment;
+  const { cluster, server, peerPort, volumeProblem, binDirectory } = environment;
+  const awaitLatestCommits = (signal: AbortSignal) => backups.awaitLatestCommits(signal);
   const peerServer = createPeerServer({
     cluster,
     server,
@@ -78,7 +79,7 @@ function servePeers(dependencies: Dependencies, instance: Instance): Server {
     onSuperuser: (request) => superusers.open(request),
     onDump: (request) =>
       request.preview === null
-        ? streamDump(request, { address: machine, binDirectory: environment.binDirectory })
+        ? streamDump(request, { address: machine, binDirectory, awaitLatestCommits })
         : scratchRestores.requirePreview(request.preview).dump(request),
     onActivity: () => probes.inspectActivity(),
     onClients: async () => {

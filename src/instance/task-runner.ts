@@ -1,6 +1,5 @@
 /** Runs the attempts of one kind of task in the background, and keeps the progress of the last one. */
 import { type Log } from '../adapters/log';
-import { errorMessage } from '../core/base/errors';
 import { truncate } from '../core/base/truncate';
 import { type TaskProgress } from '../core/model/types/task';
 
@@ -21,11 +20,6 @@ interface Attempt<Order, Status> {
   status: Status | RunningStatus;
   hasEnded: boolean;
 }
-
-export const toFailedStatus = (error: unknown): TaskStatus => ({
-  state: 'failed',
-  words: errorMessage(error),
-});
 
 export class TaskRunner<
   Order extends { readonly id: string },

@@ -16,6 +16,7 @@ export interface Interruption {
   readonly because: string;
   /** False if the task fails instead. */
   readonly isRepeated: boolean;
+  readonly prefersPrimary?: true;
 }
 
 /** Long enough that a brief outage of the network does not discard hours of work. */
@@ -60,15 +61,20 @@ export function findTaskInterruption(view: ClusterView, slot: TaskSlot): Interru
     return { because: `${begun.server} is no longer in the spec`, isRepeated: false };
   }
   const silence = describeSilence(server, view);
-  const because = silence ?? describeLostAttempt(view, begun, server, findTaskProgress(view, slot));
+  const progress = findTaskProgress(view, slot);
+  const because = silence ?? describeLostAttempt(view, begun, server, progress);
   if (because === null) return null;
   if (!('method' in request)) return { because, isRepeated: true };
+  const mayRepeat = request.interrupted.length < MAX_BACKUP_REPETITIONS;
+  if (hasRoleChangedSince(view, begun.term)) return { because, isRepeated: mayRepeat };
+  if (progress?.state === 'given up') {
+    return request.server === null
+      ? { because, isRepeated: mayRepeat, prefersPrimary: true }
+      : { because: `${because}. Name a different server, or none`, isRepeated: false };
+  }
   // Without a role change, the user decides whether a different server should bear the load.
-  const isWanted =
-    silence === null ||
-    (request.schedule ?? request.retries) !== null ||
-    hasRoleChangedSince(view, begun.term);
-  return { because, isRepeated: isWanted && request.interrupted.length < MAX_BACKUP_REPETITIONS };
+  const isWanted = silence === null || (request.schedule ?? request.retries) !== null;
+  return { because, isRepeated: isWanted && mayRepeat };
 }
 
 /**

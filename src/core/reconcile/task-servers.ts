@@ -14,7 +14,7 @@ type ServerRequest = Pick<BackupRequest, 'server'> & Partial<Pick<BackupRequest,
  * Chooses the server for a task, unless the request names one. Servers that satisfy `isPreferred`
  * are considered first. To keep the load off the primary, a streaming standby that is not delayed
  * is used if possible. Dumps are the exception and run on the primary: a standby cannot read
- * unlogged tables, and a dump from a lagging standby cannot be brought up to date with WAL.
+ * unlogged tables, and replay can cancel its queries.
  */
 export function chooseTaskServer(
   view: ClusterView,

@@ -8,6 +8,7 @@ import { type Log } from '../../adapters/log';
 import { selectReportedBackups, summarizeBackup } from '../../core/backups/backup';
 import {
   type BackupInstruction,
+  type BackupState,
   type BackupSummary,
   type BackupVerification,
   type DumpLoadInstruction,
@@ -16,6 +17,7 @@ import { markDependentBackupsCorrupt, markAbandonedChains } from '../../core/bac
 import { type FileListScope, type BackupFileList } from '../../core/backups/file-list';
 import { errorMessage, OperatingError } from '../../core/base/errors';
 import { type Report } from '../../core/model/protocol';
+import { type TaskProgress } from '../../core/model/types/task';
 import { type ServerEnvironment } from '../../core/databases/settings';
 import { type TimelineHistory } from '../../core/postgres/timelines';
 import { workerInterval } from '../workers/interval';
@@ -32,12 +34,16 @@ import {
   type RetentionContext,
   type WalRetentionPort,
 } from '../retention/retention';
+import { isBehindPrimary } from '../restore/catch-up';
+import { type WalSegmentSwitcher } from '../restore/wal-switcher';
+import { explainBackupFailure } from './failures';
+import { awaitLatestCommits } from './latest-commits';
 import { scrubBackups } from './scrub';
 import { takeBackupWithFallback } from './full-fallback';
 import { verifyBackup } from './verify';
 import { listEarlierBackups } from '../major-upgrade/earlier-archives';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { TaskRunner, toFailedStatus, type TaskRun, type TaskStatus } from '../task-runner';
+import { TaskRunner, type TaskRun, type TaskStatus } from '../task-runner';
 
 export interface BackupManagerOptions extends Pick<DumpLoaderOptions, 'recall'> {
   readonly cluster: string;
@@ -59,6 +65,8 @@ interface OpenCatalogue {
   readonly integrity: BackupIntegrityChecker;
 }
 
+type Status = TaskStatus<TaskProgress<BackupState>>;
+
 type Workers = Readonly<
   Record<
     'catalogue' | 'discovery' | 'retention' | 'copy' | 'verification' | 'repair',
@@ -74,13 +82,15 @@ const INTERVAL_MS = workerInterval(15_000);
 const STALL_AFTER_MS = 5 * 60_000;
 
 export class BackupManager {
+  /** Null until the instance manager has started. */
+  walSwitcher: WalSegmentSwitcher | null = null;
   readonly #options: BackupManagerOptions;
   #systemIdentifier: string | null = null;
   #opening: {
     readonly systemIdentifier: string;
     readonly opened: Promise<OpenCatalogue>;
   } | null = null;
-  readonly #runner: TaskRunner<BackupInstruction>;
+  readonly #runner: TaskRunner<BackupInstruction, Status>;
   /** The backups on this volume, oldest first. */
   #listed: readonly BackupSummary[] = [];
   #peerNames: readonly string[] = [];
@@ -265,7 +275,13 @@ export class BackupManager {
     this.#runner.start(order, { method, parent }, (run) => this.#execute(order, run));
   }
 
-  async #execute(order: BackupInstruction, run: TaskRun): Promise<TaskStatus> {
+  async awaitLatestCommits(signal: AbortSignal, timeoutMs?: number): Promise<void> {
+    const { walSwitcher } = this;
+    if (walSwitcher === null) throw new Error('the server is still starting');
+    await awaitLatestCommits({ ...this.#options, walSwitcher }, signal, timeoutMs);
+  }
+
+  async #execute(order: BackupInstruction, run: TaskRun<Status>): Promise<Status> {
     const { signal } = run;
     try {
       if (order.delayMs !== undefined) await sleep(order.delayMs, undefined, { signal });
@@ -276,22 +292,29 @@ export class BackupManager {
     } catch (error) {
       // If the listing fails too, the catalogue worker reports that error.
       await this.#refreshListing().catch(() => this.#workers.catalogue.supervised.wake());
-      return toFailedStatus(error);
+      return { state: isBehindPrimary(error) ? 'given up' : 'failed', words: errorMessage(error) };
     }
   }
 
   async #take(
     order: BackupInstruction,
-    { signal, onProgress: setProgress }: TaskRun,
+    { signal, onProgress: setProgress }: TaskRun<Status>,
   ): Promise<string> {
     const { cluster, machine, dataDirectory, binDirectory } = this.#options;
     const catalogue = await this.catalogue();
-    const { socketDirectory, port } = machine;
+    // After a restart, the backup may only remain to be verified.
+    if ((await catalogue.find(order.id)) === null) {
+      setProgress('waiting until this server has replayed the latest commits');
+      await this.awaitLatestCommits(signal, order.replayTimeoutMs).catch((error: unknown) => {
+        throw explainBackupFailure(error, `could not take backup ${order.id} on ${machine.server}`);
+      });
+      setProgress('starting');
+    }
     const source = { cluster, machine, binDirectory, dataDirectory, spec: order.spec ?? null };
     const estimate = createRemainingTimeEstimator();
     const onProgress = ({ percent }: { readonly percent: number }): void =>
       setProgress(`${percent}% written${estimate(percent, 100)}`);
-    const { verification } = await withLocalConnection({ socketDirectory, port }, (connection) =>
+    const { verification } = await withLocalConnection(machine, (connection) =>
       takeBackupWithFallback(
         { order, source: { ...source, connection }, catalogue, signal, onProgress },
         this.#options.log,

@@ -11,7 +11,7 @@ import { type ServerEnvironment } from '../../core/databases/settings';
 import { type BackupCatalogue } from './catalogue';
 import { dropInterruptedLoads, loadDump } from './load-dump';
 import { type OffSiteRecall } from '../off-site/recall';
-import { TaskRunner, toFailedStatus, type TaskRun, type TaskStatus } from '../task-runner';
+import { TaskRunner, type TaskRun, type TaskStatus } from '../task-runner';
 
 export interface DumpLoaderOptions {
   readonly machine: ServerEnvironment;
@@ -106,7 +106,7 @@ export class DumpLoader {
       }
       return { state: 'done', words: 'loaded', ...outdated };
     } catch (error) {
-      return toFailedStatus(error);
+      return { state: 'failed', words: errorMessage(error) };
     }
   }
 }

@@ -12,7 +12,11 @@ import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { runPostgresClient, localConnectionArguments } from '../../adapters/postgres/clients';
 import { dumpLocalDatabase, watchVerboseDump } from '../../adapters/postgres/dump-guard';
-import { CLOSED_DATABASE, DATABASES_TO_DUMP_SQL } from '../../adapters/postgres/sql';
+import {
+  CLOSED_DATABASE,
+  DATABASES_TO_DUMP_SQL,
+  IS_STANDBY_SQL,
+} from '../../adapters/postgres/sql';
 import {
   buildPgDumpArguments,
   chooseDumpCompression,
@@ -23,12 +27,12 @@ import {
 import { errorMessage, OperatingError } from '../../core/base/errors';
 import { BACKUP_DATA_DIRECTORY } from './catalogue';
 import { type BackupOutput, type BackupContext } from './backup-context';
-import { assertNoUnloggedRelations, describeStandbyPosition } from './standby-dump';
+import { assertNoUnloggedRelations } from './standby-dump';
 import { dumpEachDatabase, type DatabaseRow } from './dump-databases';
 import { DUMPED_DATABASES } from '../../adapters/stored/dumped-databases';
 
 export const DUMP_GLOBALS_FILE = 'globals.sql';
-const TIMEOUT_MS = 10_000;
+const QUERY = { timeoutMs: 30_000 };
 
 /**
  * Writes a dump. Each database is dumped from its own snapshot, so the dumps are not consistent
@@ -47,24 +51,23 @@ export async function writeDump(directory: string, context: BackupContext): Prom
   await runPostgresClient('pg_dumpall', globals, { binDirectory, signal });
   const { majorVersion } = machine;
   const compression = chooseDumpCompression(order.compression, majorVersion);
-  const standby = await describeStandbyPosition(source);
+  const [role] = await source.connection.query<{ is_standby: boolean }>(IS_STANDBY_SQL, QUERY);
+  const isStandby = role?.is_standby !== false;
   const list = async (): Promise<readonly DatabaseRow[]> => {
     signal.throwIfAborted();
-    return await source.connection.query<DatabaseRow>(DATABASES_TO_DUMP_SQL, {
-      timeoutMs: TIMEOUT_MS,
-    });
+    return await source.connection.query<DatabaseRow>(DATABASES_TO_DUMP_SQL, QUERY);
   };
   assertNoneClosed(await list());
   const seen = await dumpEachDatabase({
     list,
     dump: async ({ folder, name }) => {
       const plan = { directory: join(data, folder), database: name, jobs: DUMP_PARALLEL_JOBS };
-      if (standby !== null) await assertNoUnloggedRelations(source, name);
+      if (isStandby) await assertNoUnloggedRelations(source, name);
       await dumpDatabase({ ...plan, compression, majorVersion }, context).finally(() =>
         signal.throwIfAborted(),
       );
       // A table may have been created before pg_dump took its snapshot.
-      if (standby !== null) await assertNoUnloggedRelations(source, name);
+      if (isStandby) await assertNoUnloggedRelations(source, name);
     },
     discard: async ({ folder }) => await removeLargeTree(join(data, folder)),
     onProgress: (share) => onProgress({ percent: Math.floor(share * 100), bytes: 0 }),
@@ -75,14 +78,16 @@ export async function writeDump(directory: string, context: BackupContext): Prom
   );
   await DUMPED_DATABASES.write(data, dumped);
   await syncDirectory(data);
-  const remark = describeOmissions(seen, standby);
+  const skipped = seen.flatMap(({ name, lacking }) =>
+    lacking === null ? [] : [`${name} (${lacking})`],
+  );
   return {
     wal: null,
     format: 'plain',
     compression,
     known: new Map(),
     omittedUnlogged: [],
-    ...remark,
+    ...(skipped.length > 0 && { remark: `skipped databases: ${skipped.join(', ')}` }),
   };
 }
 
@@ -122,18 +127,4 @@ async function dumpDatabase(plan: DumpPlan, { source, signal }: BackupContext): 
     if (!errorMessage(error).includes('could not obtain lock on relation')) throw error;
     await run(1);
   }
-}
-
-function describeOmissions(
-  seen: readonly DatabaseRow[],
-  standby: string | null,
-): Pick<BackupOutput, 'remark'> {
-  const skipped = seen.flatMap(({ name, lacking }) =>
-    lacking === null ? [] : [`${name} (${lacking})`],
-  );
-  const remarks = [
-    ...(standby === null ? [] : [standby]),
-    ...(skipped.length === 0 ? [] : [`skipped databases: ${skipped.join(', ')}`]),
-  ];
-  return remarks.length === 0 ? {} : { remark: remarks.join('; ') };
 }

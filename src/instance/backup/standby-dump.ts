@@ -1,4 +1,4 @@
-/** A standby lacks recent commits, which a dump records, and unlogged rows, which make it fail. */
+/** A standby lacks unlogged rows, which makes a dump of them fail. */
 import { withLocalConnection } from '../../adapters/postgres/local-connection';
 import { OperatingError } from '../../core/base/errors';
 import { formatNameList, MAX_LISTED_NAMES } from '../../core/postgres/contents';
@@ -7,29 +7,12 @@ import { type BackupSource } from './backup-context';
 
 const TIMEOUT_MS = 30_000;
 
-const REPLAY_POSITION_SQL = `
-select pg_last_wal_replay_lsn() as lsn,
-  to_char(pg_last_xact_replay_timestamp() at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS"Z"') as at
- where pg_is_in_recovery()`;
-
 const UNLOGGED_RELATIONS_SQL = `
 select count(*)::int as count, to_json((array_agg(name order by name))[1:$1]) as names
   from (select format('%I.%I', nspname, relname) as name
           from pg_class join pg_namespace on pg_namespace.oid = relnamespace
          where relkind in ('r', 'S') and relpersistence = 'u') relations
 having count(*) > 0`;
-
-/** Describes a standby's replay position. Returns null on a primary. */
-export async function describeStandbyPosition({
-  connection,
-}: BackupSource): Promise<string | null> {
-  const [row] = await connection.query<{ lsn: string; at: string | null }>(REPLAY_POSITION_SQL, {
-    timeoutMs: TIMEOUT_MS,
-  });
-  if (row === undefined) return null;
-  const time = row.at === null ? '' : ` (last transaction at ${row.at})`;
-  return `taken on a standby that had replayed up to ${row.lsn}${time}`;
-}
 
 /** On a standby, pg_dump silently skips the data of unlogged relations. */
 export async function assertNoUnloggedRelations(

@@ -35,6 +35,8 @@ const MAX_WARNINGS = 50;
 export interface DumpSource {
   readonly address: LocalPostgresAddress;
   readonly binDirectory: string;
+  /** The server that the state record names as the primary can be a standby during a role change. */
+  readonly awaitLatestCommits?: (signal: AbortSignal) => Promise<void>;
 }
 
 /** Returns the dump's frames. Destroying the stream stops pg_dump. */
@@ -67,10 +69,11 @@ export function streamDump(request: StreamedDumpRequest, source: DumpSource): Re
 
 async function runDump(
   request: StreamedDumpRequest,
-  { address, binDirectory }: DumpSource,
+  { address, binDirectory, awaitLatestCommits }: DumpSource,
   signal: AbortSignal,
   { output, onLine }: Required<Pick<ClientProgramOptions, 'output' | 'onLine'>>,
 ): Promise<void> {
+  await awaitLatestCommits?.(signal);
   // Unlike --dbname, PGDATABASE is never read as a connection string.
   const variables = {
     PGHOST: address.socketDirectory,

@@ -1,6 +1,6 @@
 /**
- * Lets a restore drill wait briefly for the primary's latest WAL, which is archived and uploaded
- * asynchronously.
+ * Lets a restore drill or a backup wait for the primary's latest WAL, which is archived, uploaded
+ * and replayed asynchronously.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type WalEndPosition } from '../../core/backups/archive/archive-lag';
@@ -18,6 +18,9 @@ const RETRIED: ReadonlySet<Reason> = new Set([
   'WalMissing',
 ]);
 
+export const isBehindPrimary = (error: unknown): boolean =>
+  error instanceof OperatingError && RETRIED.has(error.code);
+
 /**
  * Retries until the primary's latest WAL is available. The grace period starts at the first
  * failure, because the initial download can take hours.
@@ -25,15 +28,15 @@ const RETRIED: ReadonlySet<Reason> = new Set([
 export async function retryUntilCaughtUp<T>(
   attempt: () => Promise<T>,
   signal: AbortSignal,
+  graceMs = GRACE_MS,
 ): Promise<T> {
   let deadlineMs: number | undefined;
   for (let delayMs = FIRST_DELAY_MS; ; delayMs = Math.min(2 * delayMs, DELAY_MAX_MS)) {
     try {
       return await attempt();
     } catch (error) {
-      deadlineMs ??= performance.now() + GRACE_MS;
-      const isRetried = error instanceof OperatingError && RETRIED.has(error.code);
-      if (!isRetried || performance.now() >= deadlineMs) throw error;
+      deadlineMs ??= performance.now() + graceMs;
+      if (!isBehindPrimary(error) || performance.now() >= deadlineMs) throw error;
     }
     await sleep(delayMs, undefined, { signal });
   }

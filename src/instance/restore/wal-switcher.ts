@@ -74,7 +74,7 @@ export class WalSegmentSwitcher {
       if (segment === null) throw new Error('this server is not connected to a primary');
       return { timeline: segment.timeline, lsn: segmentEndLsn(segment.number, segmentBytes) };
     } catch (error) {
-      const message = `could not get the primary's WAL position: ${errorMessage(error)}. Retry the restore drill when the primary is running`;
+      const message = `could not get the primary's WAL position: ${errorMessage(error)}. Try again when the primary is running`;
       throw new OperatingError('transient', 'PositionUnknown', message, error);
     }
   }

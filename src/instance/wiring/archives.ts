@@ -117,6 +117,7 @@ export function connectArchives(
   const password = (): string => secrets.replication;
   const present = new WalSegmentSwitcher({ ...context, upstream, password });
   scratchRestores.setWalSwitcher(present);
+  context.backups.walSwitcher = present;
   archive.switchWal = async () => await present.trySwitch();
   return new RestoreMonitor({
     ...context,

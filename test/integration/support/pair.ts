@@ -10,6 +10,7 @@ import {
   type Report,
   type AssignedTask,
 } from '../../../src/core/model/protocol';
+import { type BackupInstruction } from '../../../src/core/model/types/backup';
 import { type Upstream } from '../../../src/core/postgres/replication-types';
 import { eventually } from '../../support/eventually';
 import { FakeLeader } from './fake-leader';
@@ -125,13 +126,14 @@ export class Pair {
     else console.log(`      kept: ${this.#root}`);
   }
 
-  /** Reassigns the current roles with additional task fields. */
+  /** Reassigns the current roles with additional task fields. The standby takes `backup`. */
   tell(
     primary: Partial<Extract<AssignedTask, { kind: 'primary' }>> = {},
     standby: Partial<Extract<AssignedTask, { kind: 'standby' }>> = {},
+    backup: BackupInstruction | null = null,
   ): void {
     this.leader.assign(this.primaryName, { ...this.#primaryTask(), ...primary });
-    this.leader.assign(this.standbyName, { ...this.#standbyTask(), ...standby });
+    this.leader.assign(this.standbyName, { ...this.#standbyTask(), ...standby }, { backup });
   }
 
   #primaryTask(): Extract<AssignedTask, { kind: 'primary' }> {

@@ -1,6 +1,6 @@
 /** What an instance manager reports to the operator leader. */
 import type { DownloadDamage } from '../types/off-site';
-import type { BackupSummary, DumpLoadProgress } from '../types/backup';
+import type { BackupState, BackupSummary, DumpLoadProgress } from '../types/backup';
 import type { EndpointStatus } from '../types/endpoint';
 import type { ImportReport } from '../types/import';
 import type { MajorUpgradeReport } from './major-upgrade';
@@ -185,7 +185,7 @@ export interface Report {
   /** The WAL archiving status. Null until there is something to archive. */
   readonly archive: ArchiveReport | null;
   /** The progress of the current or most recent backup. */
-  readonly backup: TaskProgress | null;
+  readonly backup: TaskProgress<BackupState> | null;
   /** The progress of the most recent dump load, if any. */
   readonly load?: DumpLoadProgress | null;
   /** The progress of an import. Reported by the server that copies it, and then by the primary. */

@@ -43,9 +43,14 @@ export interface BackupInstruction {
   readonly spec?: unknown;
   /** How long the server waits before it starts. */
   readonly delayMs?: number;
+  /** How long a standby may take to replay the primary's latest commits before it gives up. */
+  readonly replayTimeoutMs?: number;
   /** See `Backup`. */
   readonly primaryVersion?: string;
 }
+
+/** `given up` means that a standby could not replay the primary's latest commits in time. */
+export type BackupState = TaskProgress['state'] | 'given up';
 
 /**
  * The contents of `backup.json`, which holds all the metadata needed to restore the backup
@@ -153,6 +158,8 @@ export interface BackupRequest extends TaskRequest {
   readonly retries: number | null;
   /** The IDs of the attempts that were interrupted. */
   readonly interrupted: readonly string[];
+  /** Set once a standby has given up. The primary is then preferred. */
+  readonly prefersPrimary?: true;
   /** Whether the operator requested the backup because none was restorable. A user's request replaces it. */
   readonly isAutomatic: boolean;
   /** How long the server waits before it starts. */

@@ -22,6 +22,11 @@ import { chooseTaskServer } from '../task-servers';
 import { recordTaskRequest } from '../transitions/tasks';
 import { buildTaskRules } from './tasks';
 
+/** How long a standby may lag before the primary takes the backup instead. */
+const REPLAY_TIMEOUT_MS = 7000;
+/** A named server has no substitute, so it may outlast a long query or a bulk load. */
+const NAMED_REPLAY_TIMEOUT_MS = 10 * 60_000;
+
 export const backupRules: readonly Rule[] = [
   rule<BackupRequest>({
     id: 'backup-missing',
@@ -44,7 +49,11 @@ export const backupRules: readonly Rule[] = [
     subject: 'a backup',
     isRepeatable: true,
     assign: (view, task) => {
-      const server = chooseTaskServer(view, task.request);
+      const server = chooseTaskServer(
+        view,
+        task.request,
+        (each) => task.request.prefersPrimary !== true || each === view.primary,
+      );
       if (server === null) return null;
       const [order, isOnStandby] = [orderFor(view, task, server), server.asStandby !== null];
       return { server: server.name, order, term: view.state.term, isOnStandby };
@@ -97,6 +106,10 @@ function orderFor(
       view.state.lastBackup?.id ?? '',
       ...request.interrupted,
     ]),
+    replayTimeoutMs:
+      request.server === null
+        ? REPLAY_TIMEOUT_MS
+        : NAMED_REPLAY_TIMEOUT_MS + (server.spec.delayed?.applyDelayMs ?? 0),
     method,
     format: method === 'snapshot' ? 'plain' : format,
     bytesPerSecondMax,

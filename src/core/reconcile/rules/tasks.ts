@@ -101,7 +101,8 @@ function findRepetition(
   if (task.begun === null || interruption?.isRepeated !== true) return null;
   const what = describeTask(task);
   const message = `${what} on ${task.begun.server} was interrupted and will be repeated: ${interruption.because}`;
-  return { next: recordTaskInterruption(view.state, task), summary: `repeat ${what}`, message };
+  const next = recordTaskInterruption(view.state, task, interruption);
+  return { next, summary: `repeat ${what}`, message };
 }
 
 function findEnd<Slot extends TaskSlot>(

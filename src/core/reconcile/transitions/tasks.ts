@@ -1,4 +1,5 @@
 /** The state transitions that all tasks share. `backups.ts` records their results. */
+import { type Interruption } from '../../backups/interruptions';
 import {
   findTask,
   getAttemptId,
@@ -18,11 +19,19 @@ export function recordTaskRequest(state: ClusterState, request: AnyTaskRequest):
 }
 
 /** Queues the request again. Only the attempts of a backup are counted. */
-export function recordTaskInterruption(state: ClusterState, task: AnyTask): ClusterState {
+export function recordTaskInterruption(
+  state: ClusterState,
+  task: AnyTask,
+  { prefersPrimary }: Interruption,
+): ClusterState {
   const { request } = task;
   if (!('method' in request)) return recordTaskRequest(state, request);
   const interrupted = [...request.interrupted, getAttemptId(task)];
-  return recordTaskRequest(state, { ...request, interrupted });
+  return recordTaskRequest(state, {
+    ...request,
+    interrupted,
+    ...(prefersPrimary && { prefersPrimary }),
+  });
 }
 
 /** Cancels a task for a user. Returns `state` unchanged if there is none. */

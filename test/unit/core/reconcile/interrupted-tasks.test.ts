@@ -161,6 +161,44 @@ describe('an interrupted backup, drill or preview', function () {
     expect(lost.map((each) => each.name)).to.eql([]);
   });
 
+  describe('on a standby that cannot replay the latest commits', () => {
+    const giveUp = (world: ClusterSnapshot) => {
+      const { id } = taskOf(world)!.begun!.order;
+      const backup = { id, state: 'given up', words: 'it lags' } as const;
+      return calm(withReport(aMinuteLater(world), 'pg2', { backup }));
+    };
+
+    for (const origin of [{}, { schedule: 'nightly' }, { isAutomatic: true, retries: 2 }]) {
+      it(`moves to the primary, given ${JSON.stringify(origin)}`, () => {
+        const before = calm(request('base', null, origin));
+        expect(taskOf(before)?.begun?.server).to.equal('pg2');
+        const current = calm(work(giveUp(before), 'done')).state!;
+        expect(findTaskResult({ pending: before.state!, current }, 'backup')).to.include({
+          server: 'pg1',
+          problem: null,
+        });
+      });
+    }
+
+    it('fails if the request names that standby', () => {
+      const { backup, lastBackup } = giveUp(calm(request('base', 'pg2'))).state!;
+      expect(backup).to.equal(null);
+      expect(lastBackup?.problem).to.equal('it lags. Name a different server, or none');
+    });
+
+    it('waits longer for a named standby, and for its delay', () => {
+      const timeoutOf = (world: ClusterSnapshot) =>
+        calm(world).state!.backup?.begun?.order.replayTimeoutMs;
+      const delayed = { replication: 'streaming', hotStandby: true, applyDelayMs: 60_000 } as const;
+      const servers = pair.record.spec.servers.map((each) =>
+        each.name === 'pg2' ? { ...each, delayed } : each,
+      );
+      expect(timeoutOf(request('base', null))).to.equal(7000);
+      expect(timeoutOf(request('base', 'pg2'))).to.equal(600_000);
+      expect(timeoutOf(withSpec(request('base', 'pg2'), { servers }))).to.equal(660_000);
+    });
+  });
+
   it('fails after three repetitions', () => {
     const world = STAGES.running(request('base', null, { interrupted: ['a', 'b', 'c'] }));
     expect(promote(world).state!.lastBackup?.problem).to.equal('pg2 was promoted');
