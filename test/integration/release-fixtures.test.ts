@@ -1,4 +1,6 @@
 /** The current instance manager opens volumes that a release wrote before its primary was killed. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect } from 'chai';
 import { type AssignedTask } from '../../src/core/model/protocol';
 import { type BootstrapRestoreConfig } from '../../src/core/model/types/restore';
@@ -85,6 +87,10 @@ function testVolumes(version: ReleaseVersion, kind: StoreKind): void {
     await instance.sql("insert into notes values (5, 'after the upgrade')");
     const segment = await instance.sql('select pg_walfile_name(pg_switch_wal())');
     await site.uploaded(`/wal/.*/${segment}.*\\.end$`);
+    // No earlier release had a marker file.
+    expect(leader.last('pg1')?.isOffSiteVolumeLocal === true).to.equal(kind === 'volume');
+    writeFileSync(join(site.path('off-site'), 'pgswarm.marker'), '');
+    await leader.until('pg1', ({ isOffSiteVolumeLocal }) => isOffSiteVolumeLocal !== true);
     await instance.die();
     expect(await offSiteRows()).to.deep.equal([...ROWS, '5|after the upgrade']);
   });

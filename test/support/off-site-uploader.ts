@@ -155,6 +155,28 @@ export class Uploader {
     },
   };
 
+  constructor() {
+    this.markVolume(true);
+  }
+
+  markVolume(isMarked: boolean): void {
+    const marker = join(this.directory, 'pgswarm.marker');
+    if (isMarked) writeFileSync(marker, '');
+    else rmSync(marker);
+  }
+
+  get isUnmarked(): boolean {
+    return this.#copies!.report().isOffSiteVolumeLocal === true;
+  }
+
+  /** Lets a different server take over the uploads. */
+  relieve(): void {
+    const rules = { keep: null, maxAgeMs: null };
+    const retentionContext = { rules, timeline: null, replayedLsn: null, leaderMs: null };
+    const postgres = { state: 'unknown' } as const;
+    this.#copies!.follow({ spec: null, context: undefined, retentionContext, postgres });
+  }
+
   start(store: ObjectStore, keys: readonly Buffer[], listIntervalMs = 20): void {
     this.stop();
     const log = createLogger({ silent: true });
@@ -163,6 +185,7 @@ export class Uploader {
       cluster: 'orders',
       archive: this.#local,
       archiveVolume: '/nonexistent',
+      volume: this.directory,
       backups: {
         listed: [],
         growing: null,

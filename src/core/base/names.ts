@@ -137,6 +137,11 @@ export const secretName = (cluster: string, purpose: SecretPurpose, fingerprint:
 export const CERTIFICATE_FILE = 'tls';
 /** The secret file that holds the credentials for `spec.archive.remote`. */
 export const OFF_SITE_CREDENTIALS_FILE = 'remote';
+/**
+ * The file by which a user marks the real storage of `spec.archive.remote.volume`. pgswarm never
+ * creates it, because it cannot tell that storage from a local substitute. No cluster has this name.
+ */
+export const OFF_SITE_VOLUME_MARKER = 'pgswarm.marker';
 /** The secret file that holds a declared role's password. */
 export const rolePasswordFileName = (role: string): string => `password.${role}`;
 /**

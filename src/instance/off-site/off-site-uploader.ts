@@ -2,10 +2,13 @@
  * Schedules the workers that maintain the off-site copy. Only one server in a cluster uploads at a
  * time. Neither commits nor local archiving wait for uploads.
  */
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { pathExists } from '../../adapters/files/missing';
 import { type OffSiteRepository } from '../../adapters/stores/off-site-repository';
 import { getReportedWalEndPosition } from '../../core/backups/archive/archive-lag';
-import { type PostgresReport, type OffSiteReport } from '../../core/model/protocol';
+import { OFF_SITE_VOLUME_MARKER } from '../../core/base/names';
+import { type PostgresReport, type OffSiteReport, type Report } from '../../core/model/protocol';
 import { type UploadContext } from '../../core/model/protocol/off-site-report';
 import { type RemoteArchiveSpec } from '../../core/model/types/off-site';
 import { type RetentionContext } from '../retention/retention';
@@ -19,6 +22,8 @@ import { UpgradeHistoryUploader } from './upgrade-history';
 
 export interface OffSiteUploaderOptions extends OffSiteSessionOptions {
   readonly cluster: string;
+  /** Where `archive.remote.volume` is mounted. */
+  readonly volume: string;
   readonly supervisor: Pick<WorkerSupervisor, 'start'>;
   readonly connect: (spec: RemoteArchiveSpec) => Promise<OffSiteRepository>;
   /** The minimum interval between uploads of the open segment. */
@@ -59,6 +64,7 @@ export class OffSiteUploader {
   #session: OffSiteSession | null = null;
   #history: UpgradeHistoryUploader | null = null;
   #openDueAtMs = 0;
+  #isUnmarked = false;
   readonly #limiter = new UploadRateLimiter(() => this.#order?.spec.bytesPerSecondMax);
 
   constructor(options: OffSiteUploaderOptions) {
@@ -67,6 +73,12 @@ export class OffSiteUploader {
       isEnabled: () => this.#order !== null && options.archive.database !== null,
       isDue: () => this.#session?.isListingDue ?? true,
       run: async (work) => await this.#list(work),
+    });
+    // Other servers leave the volume alone, because a file server can hang. A server that has missed
+    // the marker keeps reporting that, so that the uploads do not return to it.
+    this.#start('marker', {
+      isEnabled: () => this.#order?.spec.volume !== undefined || this.#isUnmarked,
+      run: async () => await this.#checkMarker(),
     });
     this.#start('ownership', {
       isEnabled: () => this.#session?.location.listing != null,
@@ -123,9 +135,7 @@ export class OffSiteUploader {
       return;
     }
     this.#target = target;
-    this.#session?.close();
-    this.#session = null;
-    for (const worker of this.#workers) worker.restart();
+    this.#restart();
   }
 
   close(): void {
@@ -133,14 +143,29 @@ export class OffSiteUploader {
     for (const worker of this.#workers) worker.stop();
   }
 
-  report(): { readonly remote?: OffSiteReport } {
-    if (this.#order === null) return {};
+  report(): Pick<Report, 'remote' | 'isOffSiteVolumeLocal'> {
+    const volume = this.#isUnmarked ? ({ isOffSiteVolumeLocal: true } as const) : {};
+    if (this.#order === null) return volume;
     const [problem = null] = this.#workers
       .flatMap((worker) => worker.report()?.failure ?? [])
       .toSorted((a, b) => b.forMs - a.forMs);
     const { store, ...contents } = this.#session?.report() ?? NOTHING_KNOWN;
     const listed = store === undefined ? {} : { store: { ...store, ...this.#history?.report() } };
-    return { remote: { ...contents, ...listed, problem } };
+    return { ...volume, remote: { ...contents, ...listed, problem } };
+  }
+
+  #restart(): void {
+    this.#session?.close();
+    this.#session = null;
+    for (const worker of this.#workers) worker.restart();
+  }
+
+  /** A change can mean that different storage is mounted, which the last listing does not describe. */
+  async #checkMarker(): Promise<void> {
+    const isUnmarked = !(await pathExists(join(this.#options.volume, OFF_SITE_VOLUME_MARKER)));
+    if (isUnmarked === this.#isUnmarked) return;
+    this.#isUnmarked = isUnmarked;
+    this.#restart();
   }
 
   #start(name: string, worker: Pick<Worker, 'run'> & Partial<Worker>): void {
@@ -179,6 +204,7 @@ export class OffSiteUploader {
     const order = this.#order;
     const stored = await archive.stored();
     if (order === null || stored === null) return null;
+    if (order.spec.volume !== undefined) await this.#checkMarker();
     const location = new OffSiteLocation({
       remote: await connect(order.spec),
       base: `${cluster}/${stored.systemIdentifier}`,

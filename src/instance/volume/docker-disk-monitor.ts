@@ -1,7 +1,7 @@
-/** Reports the free space on Docker's own disk, and whether the off-site volume is on that disk. */
+/** Reports the free space on Docker's own disk. */
 import { readFile, statfs } from 'node:fs/promises';
 import { classifyVolumeSpace } from '../../core/model/disk-space';
-import { FILE_ON_DOCKER_DISK, parseMountLayout } from '../../core/swarm/storage/mount-table';
+import { FILE_ON_DOCKER_DISK, isDockerDiskSeparate } from '../../core/swarm/storage/mount-table';
 import { type Report } from '../../core/model/protocol';
 import { type VolumeSpace } from '../../core/model/types/storage';
 import { type InstanceEnvironment } from '../environment';
@@ -12,23 +12,20 @@ export class DockerDiskMonitor implements Worker, InstanceComponent {
   readonly name = 'docker-disk';
   readonly intervalMs = 5000;
   readonly #environment: InstanceEnvironment;
-  #report: Pick<Report, 'dockerDisk' | 'isOffSiteVolumeLocal'> = {};
+  #report: Pick<Report, 'dockerDisk'> = {};
 
   constructor(environment: InstanceEnvironment) {
     this.#environment = environment;
   }
 
-  report(): Pick<Report, 'dockerDisk' | 'isOffSiteVolumeLocal'> {
+  report(): Pick<Report, 'dockerDisk'> {
     return this.#report;
   }
 
   async run(): Promise<void> {
     const text = await readFile('/proc/self/mountinfo', 'utf8');
-    const layout = parseMountLayout(text, this.#environment);
-    this.#report = {
-      ...(layout.isDockerDiskSeparate ? { dockerDisk: await this.#measure() } : {}),
-      ...(layout.isOffSiteVolumeLocal ? { isOffSiteVolumeLocal: true } : {}),
-    };
+    const isSeparate = isDockerDiskSeparate(text, this.#environment.dataVolume);
+    this.#report = isSeparate ? { dockerDisk: await this.#measure() } : {};
   }
 
   async #measure(): Promise<VolumeSpace> {

@@ -75,7 +75,7 @@ export async function openArchives(base: BaseDependencies): Promise<Archives> {
     log,
   });
   const remote = new OffSiteUploader({
-    cluster,
+    ...offSite,
     archive,
     archiveVolume,
     backups,
@@ -83,8 +83,7 @@ export async function openArchives(base: BaseDependencies): Promise<Archives> {
     log,
     spoolDirectory: spoolDirectoryPath(dataVolume),
     listIntervalMs: environment.remoteListMs,
-    connect: async (spec) =>
-      await openOffSiteRepository({ spec, secretsDirectory, volume: remoteVolume }),
+    connect: async (spec) => await openOffSiteRepository({ ...offSite, spec }),
   });
   const { walCommand, previewPort } = environment;
   const paths = { archiveVolume, dataVolume, runDirectory, walCommand, previewPort, binDirectory };

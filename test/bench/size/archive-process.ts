@@ -129,6 +129,7 @@ const store = new S3Store(s3, {
 const uploader = new OffSiteUploader({
   ...{ cluster: 'orders', archive, backups: backupReader, supervisor, log },
   ...{ archiveVolume: root, spoolDirectory: join(root, 'spool'), listIntervalMs: 3_600_000 },
+  volume: root,
   connect: async () => await Promise.resolve(new OffSiteRepository(store, [key])),
 });
 const retention = new RetentionEnforcer({

@@ -4,7 +4,7 @@ import { type OffSiteReport } from '../../model/protocol';
 import { type ServerView, type ClusterView } from '../../model/situation';
 import { hasPlaceholder } from '../../swarm/storage/archive-disk';
 import { hasServiceDrifted } from '../../swarm/services/drift';
-import { chooseOffSiteUploader, isUploadSuspended } from './uploader';
+import { chooseOffSiteUploader, hasUnmarkedVolume, isUploadSuspended } from './uploader';
 import { isDamagedEarlierDump, listSuspectParts } from './known-damage';
 import { findUnresolvedDrillFailure } from './drill-finding';
 import {
@@ -12,6 +12,7 @@ import {
   type OffSiteCatalogue,
   type StoredOffSite,
 } from '../../model/protocol/off-site-report';
+import { OFF_SITE_VOLUME_MARKER } from '../../base/names';
 import { type Reason } from '../../base/reasons';
 import { formatRoundedDuration } from '../../model/evidence';
 
@@ -83,7 +84,7 @@ export function buildOffSiteStatus(view: ClusterView): { readonly offSite?: OffS
   if (uploader === undefined || remote === undefined) {
     return { offSite: { server: null, ...UNKNOWN, problem: detectedProblem } };
   }
-  const problem = findMountProblem(view)?.because ?? remote.problem?.message ?? detectedProblem;
+  const problem = findVolumeProblem(view)?.because ?? remote.problem?.message ?? detectedProblem;
   const contents = contentsOf(view, uploader, remote);
   const progress = remote.progress === undefined ? {} : { progress: remote.progress };
   return { offSite: { server: uploader.name, ...UNKNOWN, ...contents, ...progress, problem } };
@@ -91,13 +92,13 @@ export function buildOffSiteStatus(view: ClusterView): { readonly offSite?: OffS
 
 function contentsOf(
   view: ClusterView,
-  { lastSeenMs }: ServerView,
+  uploader: ServerView,
   { waiting, behindMs, backups, store }: OffSiteReport,
 ): Partial<OffSiteStatus> {
   if (store === undefined) return waiting === null ? {} : { waiting, behindMs, backups };
-  const ageMs = store.listingAgeMs + view.nowMs - (lastSeenMs ?? view.nowMs);
+  const ageMs = store.listingAgeMs + view.nowMs - (uploader.lastSeenMs ?? view.nowMs);
   const listedAt = new Date(Date.parse(view.situation.now) - ageMs).toISOString();
-  if (isStale(store)) return { waiting, behindMs, listedAt };
+  if (isStale(store) || hasUnmarkedVolume(uploader)) return { waiting, behindMs, listedAt };
   const { warnings } = store;
   const restorableUntil = findDrillProblem(view) === null ? store.restorableUntil : null;
   const oldKeysNeeded = areOldKeysNeeded(view, store);
@@ -127,29 +128,22 @@ export function findOffSiteProblem(view: ClusterView): OffSiteProblem | null {
       'uploads are suspended in this restored cluster; if no other cluster with this name still uses the store, set bootstrap.restore.upload to true';
     return { reason: 'RestoreSource', because };
   }
-  return (
-    findDrillProblem(view) ??
-    findMountProblem(view) ??
-    findLocalVolumeProblem(view) ??
-    findUploaderProblem(view)
-  );
+  return findDrillProblem(view) ?? findVolumeProblem(view) ?? findUploaderProblem(view);
 }
 
-/** Docker silently creates a local volume on a node that lacks the named one. */
-function findLocalVolumeProblem({ servers, spec }: ClusterView): OffSiteProblem | null {
-  const volume = spec.archive.remote?.volume;
-  const local = servers.filter(({ report }) => report?.isOffSiteVolumeLocal === true);
-  if (volume === undefined || local.length === 0) return null;
-  const nodes = local.map(({ name, nodeName }) => nodeName ?? name).join(', ');
-  const because = `the volume ${volume} is on a local disk of ${nodes}, not on remote storage. Drain the node, create the volume again or mount its storage, and activate the node`;
-  return { reason: 'RemoteFailed', because };
-}
-
-function findMountProblem({ servers, spec }: ClusterView): OffSiteProblem | null {
+/**
+ * Docker silently creates a local volume on a node that lacks the named one, and binds a directory
+ * even if no share is mounted on it. A command on that node would mark the substitute.
+ */
+function findVolumeProblem({ servers, spec }: ClusterView): OffSiteProblem | null {
   const volume = spec.archive.remote?.volume;
   const names = servers.filter((each) => hasPlaceholder(each, 'offSite')).map(({ name }) => name);
-  if (volume === undefined || names.length === 0) return null;
-  const because = `Docker could not mount the volume ${volume} for ${names.join(', ')}; pgswarm restarts each server once its node can mount the volume`;
+  const nodes = servers.filter(hasUnmarkedVolume).map(({ name, nodeName }) => nodeName ?? name);
+  if (volume === undefined || names.length + nodes.length === 0) return null;
+  const because =
+    names.length > 0
+      ? `Docker could not mount the volume ${volume} for ${names.join(', ')}; pgswarm restarts each server once its node can mount the volume`
+      : `the volume ${volume} has no marker file on ${nodes.join(', ')}, so it may be a local substitute. If the file server has that file, drain the node, create the volume again or mount its storage, and activate the node. Otherwise, run this on the file server, in the volume's directory: touch ${OFF_SITE_VOLUME_MARKER}`;
   return { reason: 'RemoteFailed', because };
 }
 
@@ -289,17 +283,9 @@ export const findOffSiteCatalogue = (view: ClusterView): OffSiteCatalogue | null
 export function describeStoredOffSite(view: ClusterView): {
   readonly storedOffSite?: StoredOffSite;
 } {
-  if (view.spec.archive.remote?.retention === undefined || findDrillProblem(view) !== null) {
-    return {};
-  }
-  const catalogue = findOffSiteCatalogue(view);
-  return catalogue === null
-    ? {}
-    : {
-        storedOffSite: {
-          ids: catalogue.ids ?? [],
-          inventory: catalogue.inventory,
-          ...(catalogue.tierBackups && { tierBackups: catalogue.tierBackups }),
-        },
-      };
+  const isTrusted = findDrillProblem(view) === null && !hasUnmarkedVolume(findUploader(view));
+  const catalogue = isTrusted ? findOffSiteCatalogue(view) : null;
+  if (view.spec.archive.remote?.retention === undefined || catalogue === null) return {};
+  const { ids = [], inventory, tierBackups } = catalogue;
+  return { storedOffSite: { ids, inventory, ...(tierBackups && { tierBackups }) } };
 }

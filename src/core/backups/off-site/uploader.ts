@@ -23,6 +23,10 @@ function hasBrokenArchive({ report }: ServerView): boolean {
   return (failure?.forMs ?? 0) >= HANDOVER_AFTER_MS || behindMs >= 2 * HANDOVER_AFTER_MS;
 }
 
+/** Nothing that such a server finds on the off-site volume is evidence of an off-site copy. */
+export const hasUnmarkedVolume = (server: ServerView | undefined): boolean =>
+  server?.report?.isOffSiteVolumeLocal === true;
+
 /** Returns the name of the server that should upload, or null if there is nothing to upload. */
 export function chooseOffSiteUploader(view: ClusterView): string | null {
   const { spec, servers, state } = view;
@@ -47,7 +51,8 @@ function chooseAmongServers(view: ClusterView): string | null {
   const usable = [...standbys, ...primary].filter(
     (each) => !hasBrokenArchive(each) && !hasPlaceholder(each, 'offSite'),
   );
-  const healthy = usable.find(({ report }) => report?.isOffSiteVolumeLocal !== true) ?? usable[0];
+  // An unmarked volume still receives uploads, because it may be a copy from before 0.6.0.
+  const healthy = usable.find((each) => !hasUnmarkedVolume(each)) ?? usable[0];
   return (healthy ?? standbys[0])?.name ?? state.primary;
 }
 

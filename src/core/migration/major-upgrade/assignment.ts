@@ -161,8 +161,14 @@ function describeHistory({ state }: ClusterView): UpgradeFollowUp {
   return { changes, ...(isUpgraded ? { unrecordedFrom: Math.min(...POSTGRES_VERSIONS) } : {}) };
 }
 
-const isOffSiteCopyComplete = ({ remote }: NonNullable<ServerView['report']>): boolean =>
-  remote?.waiting === 0 && remote.store?.obstacle === null && remote.store.restorableUntil !== null;
+const isOffSiteCopyComplete = ({
+  remote,
+  isOffSiteVolumeLocal,
+}: NonNullable<ServerView['report']>): boolean =>
+  isOffSiteVolumeLocal !== true &&
+  remote?.waiting === 0 &&
+  remote.store?.obstacle === null &&
+  remote.store.restorableUntil !== null;
 
 /** An archive is copied only once it is retired, because an undo would write to it again. */
 function decideOnArchives(view: ClusterView, includesOffSite: boolean): UpgradeFollowUp {

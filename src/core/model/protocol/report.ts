@@ -175,7 +175,10 @@ export interface Report {
   readonly dataVolume: VolumeSpace | null;
   /** Disk space in Docker's root directory. Absent if the data is on that disk. */
   readonly dockerDisk?: VolumeSpace;
-  /** Set if `archive.remote.volume` is known to be stored on this server's node. */
+  /**
+   * Set if `archive.remote.volume` lacks its marker file, and so may be stored on this server's node.
+   * A 0.5.0 server sets it according to its mount table.
+   */
   readonly isOffSiteVolumeLocal?: true;
   /** The health of the data disk. Absent if unknown. */
   readonly dataDisk?: DiskHealth;

@@ -975,7 +975,7 @@ export interface RemoteArchive {
     monthly?: number;
   };
   /**
-   * Docker volume backed by off-site storage, such as NFS. The volume must have the same name on every server's node.
+   * Docker volume backed by off-site storage, such as NFS. The volume must have the same name on every server's node. It counts as off site only if you create the file `pgswarm.marker` in its directory on the file server.
    */
   volume?: string;
   /**

@@ -33,6 +33,7 @@ import {
 } from '../../../../src/core/model/protocol/off-site-report';
 import {
   buildOffSiteStatus,
+  describeStoredOffSite,
   findOffSiteProblem,
 } from '../../../../src/core/backups/off-site/status';
 import { formatOffSiteSummary } from '../../../../src/core/backups/off-site/summary';
@@ -77,6 +78,46 @@ describe('the off-site status', () => {
     expect(formatOffSiteSummary(buildOffSiteStatus(view).offSite!)).to.equal(
       'restorable up to 2026-11-21T11:59:52Z (1 backup, uploader pg2); the old encryption key is no longer needed for this location (keep it for backups in any other)',
     );
+  });
+
+  describe('of a volume without its marker file', () => {
+    const unmarked = { isOffSiteVolumeLocal: true } as const;
+    const backup = { id: 'a', method: 'dump', verification: null } as BackupSummary;
+    const stored = listed({
+      oldKeyItems: 0,
+      catalogue: { backups: [backup], ids: ['a'], inventory: [] },
+    });
+    const remote = { ...archive.remote, retention: { keep: 9, maxAgeMs: null } };
+    const retaining = withSpec(cluster, { archive: { ...archive, remote } });
+    const everywhere = viewWith({ ...stored, ...unmarked }, withReport(retaining, 'pg1', unmarked));
+
+    it('has no recovery point, and names the command', () => {
+      expect(findOffSiteProblem(everywhere)?.because).to.match(
+        /no marker file on n1, n2, .*: touch pgswarm\.marker$/,
+      );
+      expect(buildOffSiteStatus(everywhere).offSite).to.include({
+        restorableUntil: null,
+        backups: null,
+        oldKeysNeeded: null,
+      });
+    });
+
+    it('does not let the servers delete the backups that they owe to the store', () => {
+      expect(describeStoredOffSite(viewWith(stored, retaining)).storedOffSite?.ids).to.eql(['a']);
+      expect(describeStoredOffSite(everywhere)).to.eql({});
+    });
+
+    it('still has an uploader, and lists its backups', () => {
+      expect(chooseOffSiteUploader(everywhere)).to.equal('pg2');
+      expect(buildBackupStatuses(everywhere).map(({ id }) => id)).to.eql(['a']);
+    });
+
+    it('moves the uploads to a server whose node has the marker', () => {
+      const view = viewWith(unmarked, withReport(retaining, 'pg1', stored));
+      expect(chooseOffSiteUploader(view)).to.equal('pg1');
+      expect(findOffSiteProblem(view)?.because).to.include('no marker file on n2,');
+      expect(buildOffSiteStatus(view).offSite?.restorableUntil).to.be.a('string');
+    });
   });
 
   it('delays a major upgrade as soon as an upload fails', () => {
