@@ -1,4 +1,5 @@
 /** The instance manager's in-memory state, combined with PostgreSQL's state to build reports. */
+import { type RestoreProgress } from '../core/model/types/restore';
 import { type Position } from '../core/postgres/position';
 import {
   PROTOCOL_VERSION,
@@ -85,8 +86,8 @@ interface LocalStateValues {
   readonly rollCall: string | null;
   /** An LSN that follows every commit of `markers.syncOverride`, or null if none is known yet. */
   readonly overrideEndLsn: Lsn | null;
-  /** ID of a restore that reached the end of WAL before its recovery target. */
-  readonly unreachedRestoreId: string | null;
+  /** The outcome of an in-place restore's recovery, once its final position has been checked. */
+  readonly recovered: RestoreProgress | null;
   /** The major upgrade that this process has prepared, or has failed to perform. */
   readonly upgradeAttempt: UpgradeAttemptReport | null;
   readonly isLeaving: boolean;
@@ -197,7 +198,7 @@ export class LocalState {
       restartedFor: null,
       rollCall: null,
       overrideEndLsn: null,
-      unreachedRestoreId: null,
+      recovered: null,
       upgradeAttempt: null,
       isLeaving: false,
       walEndLsn: null,

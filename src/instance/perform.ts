@@ -44,13 +44,13 @@ import { recloneDataDirectory } from './rejoin/reclone';
 import { rewindToUpstream } from './rejoin/rewind';
 import { completeRejoin } from './rejoin/complete-rejoin';
 import { clearRecoveryTarget } from './restore/in-place';
+import { recoverInPlace } from './restore/in-place-recovery';
 import { createRestoreInitializer } from './restore/new-cluster';
 import {
   acceptRestoredData,
   discardRestoredData,
   prepareRestoredPrimary,
   restoreDataDirectory,
-  startRestoredServer,
 } from './restore/restore-copy';
 import { lockRestoredRoles, reconcileRoles } from './postgres/roles';
 import { discardOutdatedData, takeOverSharedData } from './shared-storage/take-over';
@@ -283,12 +283,7 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
       await writeHbaFile(directory, await renderAssignedHba(context));
     });
   },
-  'start-restored': async (context, _, signal) => {
-    await ensureArchiveOpen(context);
-    await startRestoredServer(context, signal, async () => {
-      await startPostgres(context, signal, { isClientAccessDisabled: true });
-    });
-  },
+  'start-restored': (context, _, signal) => recoverInPlace(context, signal),
   'leave-restored': discardRestoredData,
   'end-inspection': async (context) => {
     // A failure must not block the restore. The reconciler repeats the attempt and reports it.

@@ -12,6 +12,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
+import { copyFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { replicationOriginLimit } from '../../src/core/postgres/limits';
@@ -25,11 +26,26 @@ import {
   type RecoveryTargetDocument,
 } from '../../src/core/backups/restore/target';
 import { type RestoreTarget } from '../../src/core/model/types/restore';
+import {
+  formatWalFileName,
+  segmentEndLsn,
+  segmentNumberAtLsn,
+  segmentStartLsn,
+  type WalFile,
+} from '../../src/core/backups/archive/wal-files';
+import { advanceLsn } from '../../src/core/postgres/lsn';
+import { type RecoveryWalBounds } from '../../src/instance/archive/recovery-source';
+import { predictReplayEnd } from '../../src/instance/restore/expected-end';
+import { type RecoveryRequest } from '../../src/instance/restore/scratch-server';
+import { findRecoveryStopPoint } from '../../src/instance/restore/stop-search';
+import { withWalReader } from '../../src/instance/restore/wal-records';
 import { failureOf } from '../support/failure';
 import { until } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { Restorer, type Copy } from './support/restorer';
 
+const SEGMENT_BYTES = 16 * 1024 ** 2;
+const numberOf = (lsn: string): number => segmentNumberAtLsn(lsn, SEGMENT_BYTES);
 const CONNECTIONS = 20;
 const CONNECTIONS_LATER = 40;
 
@@ -37,6 +53,7 @@ const CONNECTIONS_LATER = 40;
 interface Story {
   /** An LSN within the backup. */
   readonly checkpointLsn: string;
+  readonly stopLsn: string;
   /** The transaction that inserted 3, with its commit time and LSN. */
   readonly third: { readonly xid: string; readonly at: string; readonly lsn: string };
   readonly restorePoint: 'before three';
@@ -123,6 +140,7 @@ class Original {
     const options = ['-U', 'postgres', '-h', this.root, '-X', 'none', '-c', 'fast'];
     this.run('pg_basebackup', ['-D', this.backup, ...options]);
     const label = readFileSync(join(this.backup, 'backup_label'), 'utf8');
+    const manifest = readFileSync(join(this.backup, 'backup_manifest'), 'utf8');
     this.sql('insert into numbers values (2)');
     this.sql("select pg_create_restore_point('before three')");
     const xid = this.sql('insert into numbers values (3) returning pg_current_xact_id()');
@@ -144,6 +162,7 @@ class Original {
     this.stop();
     return {
       checkpointLsn: /^CHECKPOINT LOCATION: (\S+)$/m.exec(label)![1]!,
+      stopLsn: /"End-LSN": "(\S+)"/.exec(manifest)![1]!,
       third: { xid, at, lsn },
       restorePoint: 'before three',
       droppedAt,
@@ -175,7 +194,7 @@ class Original {
   }
 }
 
-const reaching = (lsn: string): ExpectedReplayEnd => ({ timeline: 1, lsn, isExact: false });
+const reaching = (lsn: string): ExpectedReplayEnd => ({ timeline: 1, lsn, maxLsn: null });
 
 describe('recovery on a temporary server', () => {
   const binDirectory = findBinDirectory() ?? '';
@@ -214,16 +233,54 @@ describe('recovery on a temporary server', () => {
     throw new Error(JSON.stringify(parsed.findings));
   }
 
-  async function recover(
+  const walOf = (): RecoveryWalBounds => ({
+    timeline: 1,
+    segmentBytes: SEGMENT_BYTES,
+    segments: [
+      { timeline: 1, from: numberOf(story.checkpointLsn), to: numberOf(story.endLsn) - 1 },
+    ],
+    endLsn: segmentStartLsn(numberOf(story.endLsn), SEGMENT_BYTES),
+    histories: {},
+  });
+
+  const requestFor = (
     document: RecoveryTargetDocument,
-    changes: { readonly archive?: string; readonly expected?: ExpectedReplayEnd } = {},
-  ): Promise<RecoveryResult> {
-    const { recovery } = await restorer.recover(copy, {
-      target: targetOf(document),
-      restoreCommand: from(changes.archive ?? original.archive),
-      expected: changes.expected ?? reaching('0/0'),
-    });
-    return recovery;
+    changes: Partial<RecoveryRequest> = {},
+  ): RecoveryRequest => ({
+    target: targetOf(document),
+    restoreCommand: from(original.archive),
+    expected: reaching('0/0'),
+    wal: walOf(),
+    isBehindAll: false,
+    ...changes,
+  });
+
+  const recover = (
+    document: RecoveryTargetDocument,
+    changes: Partial<RecoveryRequest> = {},
+  ): Promise<RecoveryResult> => restorer.recover(copy, requestFor(document, changes));
+
+  /** Reads from the WAL where recovery must end, as a plan does. */
+  async function predict(
+    document: RecoveryTargetDocument,
+    stopLsn = story.stopLsn,
+  ): Promise<ExpectedReplayEnd> {
+    const [target, wal] = [{ ...targetOf(document), timeline: 1 }, walOf()];
+    const archive = {
+      fetchForRestore: async (file: WalFile, path: string) =>
+        await copyFile(join(original.archive, formatWalFileName(file)), path).then(() => true),
+    };
+    const range = { ...wal, fromLsn: stopLsn, last: numberOf(story.endLsn) - 1 };
+    const expected = await withWalReader(
+      { archive, scratch: original.root, binDirectory },
+      async (records) => {
+        const stop = (await findRecoveryStopPoint(records, range, target)) ?? undefined;
+        const recovery = { target, wal, backup: { stopLsn }, isBehindAll: false, stop };
+        return await predictReplayEnd(recovery, records);
+      },
+    );
+    if ('because' in expected) throw new Error(expected.because);
+    return expected;
   }
 
   async function numbers(): Promise<string> {
@@ -246,93 +303,91 @@ describe('recovery on a temporary server', () => {
       expectNothingLeft();
     });
 
-    interface Row {
-      readonly name: string;
-      readonly target: () => RecoveryTargetDocument;
-      readonly end: RecoveryResult['end'];
-      readonly numbers: string;
-    }
-    const rows: readonly Row[] = [
-      {
-        name: 'the end of the backup',
-        target: () => ({ immediate: true }),
-        end: 'paused',
-        numbers: '1',
-      },
-      {
-        name: 'a restore point',
-        target: () => ({ name: story.restorePoint }),
-        end: 'paused',
-        numbers: '1 2',
-      },
-      {
-        name: 'a transaction',
-        target: () => ({ xid: story.third.xid }),
-        end: 'paused',
-        numbers: '1 2 3',
-      },
-      {
-        name: 'just before a transaction',
-        target: () => ({ xid: story.third.xid, exclusive: true }),
-        end: 'paused',
-        numbers: '1 2',
-      },
-      {
-        name: 'the time of a commit',
-        target: () => ({ time: story.third.at }),
-        end: 'paused',
-        numbers: '1 2 3',
-      },
-      {
-        name: 'just before the time of a commit',
-        target: () => ({ time: story.third.at, exclusive: true }),
-        end: 'paused',
-        numbers: '1 2',
-      },
-      {
-        name: 'an LSN after a commit',
-        target: () => ({ lsn: story.third.lsn, exclusive: true }),
-        end: 'paused',
-        numbers: '1 2 3',
-      },
-      {
-        name: 'an LSN, followed by promotion',
-        target: () => ({ lsn: story.third.lsn, action: 'promote' }),
-        end: 'promoted',
-        numbers: '1 2 3',
-      },
-      {
-        name: 'the end of the WAL, across an increase of max_connections',
-        target: () => ({ latest: true }),
-        end: 'promoted',
-        numbers: 'dropped',
-      },
+    const rows: readonly (readonly [string, () => RecoveryTargetDocument, string])[] = [
+      ['the end of the backup', () => ({ immediate: true }), '1'],
+      ['a restore point', () => ({ name: story.restorePoint }), '1 2'],
+      ['a transaction', () => ({ xid: story.third.xid }), '1 2 3'],
+      ['just before a transaction', () => ({ xid: story.third.xid, exclusive: true }), '1 2'],
+      ['the time of a commit', () => ({ time: story.third.at }), '1 2 3'],
+      [
+        'just before the time of a commit',
+        () => ({ time: story.third.at, exclusive: true }),
+        '1 2',
+      ],
+      ['just before an LSN', () => ({ lsn: story.third.lsn, exclusive: true }), '1 2 3'],
+      ['the LSN of a segment switch', () => ({ lsn: story.third.lsn }), '1 2 3'],
+      [
+        'an LSN within a record',
+        () => ({ lsn: advanceLsn(story.third.lsn, -8), exclusive: true }),
+        '1 2 3',
+      ],
+      [
+        'just before the first record of a segment',
+        () => ({ lsn: segmentEndLsn(numberOf(story.third.lsn), SEGMENT_BYTES), exclusive: true }),
+        '1 2 3',
+      ],
+      [
+        'the end of the WAL, across an increase of max_connections',
+        () => ({ latest: true }),
+        'dropped',
+      ],
     ];
-    for (const { name, target, end, numbers: expected } of rows) {
+    for (const [name, target, expected] of rows) {
       it(name, async () => {
-        const lsn = target().latest === true ? story.endLsn : story.checkpointLsn;
-        const recovery = await recover(target(), { expected: reaching(lsn) });
-        expect(recovery).to.deep.include({ end, problem: null });
+        const recovery = await recover(target(), { expected: await predict(target()) });
+        expect(recovery).to.deep.include({ end: 'promoted', problem: null });
         expect(await numbers()).to.equal(expected);
-        expect(recovery.restoredTo.timeline).to.equal(end === 'promoted' ? 2 : 1);
+        expect(recovery.restoredTo.timeline).to.equal(2);
       });
     }
 
-    it('a restore point, followed by shutdown', async () => {
-      const recovery = await recover({ name: story.restorePoint, action: 'shutdown' });
-      expect(recovery).to.deep.include({ end: 'shut down', problem: null });
-      expect(findServerProcesses(dataDirectory())).to.deep.equal([]);
-      const control = original.run('pg_controldata', ['-D', dataDirectory()]);
-      expect(control).to.match(/cluster state: +shut down in recovery/);
+    for (const [name, target] of rows.slice(0, -1)) {
+      it(`fails if replay continues past ${name}`, async () => {
+        const fourth = segmentEndLsn(numberOf(story.third.lsn) + 1, SEGMENT_BYTES);
+        const { problem } = await recover({ lsn: fourth }, { expected: await predict(target()) });
+        expect(await numbers()).to.equal('1 2 3 4');
+        expect(problem?.message).to.include('replay continued to');
+      });
+    }
+
+    for (const [name, isExclusive] of [
+      ['one record too early', true],
+      ['one record too late', false],
+    ] as const) {
+      it(`fails if replay to an LSN ends ${name}`, async () => {
+        const { lsn } = story.third;
+        const expected = await predict({ lsn, exclusive: !isExclusive });
+        const { problem } = await recover({ lsn, exclusive: isExclusive }, { expected });
+        expect(problem?.message).to.include(isExclusive ? 'replay ended at' : 'replay continued');
+      });
+    }
+
+    it('fails if replay continues past the planned WAL', async () => {
+      const wal = { ...walOf(), endLsn: story.third.lsn };
+      const { problem } = await recover({ latest: true }, { wal });
+      expect(problem?.message).to.include('replay continued to');
     });
 
-    it('reports the position reached and the replay rate', async () => {
-      const order = {
-        target: targetOf({ xid: story.third.xid }),
-        restoreCommand: from(original.archive),
-        expected: reaching('0/0'),
-      };
-      const { recovery, progress } = await restorer.recover(copy, order);
+    // A standby's backup can end after the position at which it becomes consistent.
+    it('the recorded end of a backup that is consistent earlier', async () => {
+      const expected = await predict({ immediate: true }, story.third.lsn);
+      expect((await recover({ immediate: true }, { expected })).problem).to.equal(null);
+      expect(await numbers()).to.equal('1 2 3');
+    });
+
+    it('the end of a backup that no record follows', async () => {
+      const archive = original.archiveWith('backup-only', (path) => {
+        for (const name of story.segments) rmSync(join(path, name));
+      });
+      const stopLsn = segmentEndLsn(numberOf(story.stopLsn), SEGMENT_BYTES);
+      const expected = await predict({ immediate: true }, stopLsn);
+      const changes = { expected, restoreCommand: from(archive) };
+      expect((await recover({ immediate: true }, changes)).problem).to.equal(null);
+      expect(await numbers()).to.equal('1');
+    });
+
+    it('reports the position reached', async () => {
+      const recovery = await recover({ xid: story.third.xid });
       const { lsn, at } = recovery.restoredTo;
       expect(at).to.equal(story.third.at);
       // PostgreSQL may have written its own records right after the commit.
@@ -340,8 +395,6 @@ describe('recovery on a temporary server', () => {
       expect(recovery.message).to.equal(
         `restored to transaction ${story.third.xid} (LSN ${lsn!}, last transaction at ${at!})`,
       );
-      expect(progress.at(-1)).to.include({ lsn, at });
-      expect(progress.at(-1)!.bytesPerSecond).to.be.above(0);
     });
 
     it('is isolated from other users and servers', async () => {
@@ -399,21 +452,14 @@ describe('recovery on a temporary server', () => {
       {
         name: 'an LSN before the end of the backup',
         target: () => ({ lsn: story.checkpointLsn }),
-        end: 'failed',
+        end: 'exited',
         reason: 'TargetTooEarly',
         says: () => ['is before the end of the backup'],
       },
       {
-        name: 'a time before the backup',
-        target: () => ({ time: '2020-01-01T00:00:00Z' }),
-        end: 'failed',
-        reason: 'TargetTooEarly',
-        says: () => ['Use an earlier backup'],
-      },
-      {
         name: 'a time after the last transaction',
         target: () => ({ time: '2100-01-01T00:00:00Z' }),
-        end: 'failed',
+        end: 'exited',
         reason: 'TargetNotReached',
         says: () => [
           'ended before the recovery target (2100-01-01T00:00:00Z) was reached',
@@ -423,7 +469,7 @@ describe('recovery on a temporary server', () => {
       {
         name: 'an unknown restore point',
         target: () => ({ name: 'after three' }),
-        end: 'failed',
+        end: 'exited',
         reason: 'TargetNotReached',
         says: () => [
           'ended before the recovery target (restore point "after three") was reached',
@@ -433,7 +479,7 @@ describe('recovery on a temporary server', () => {
       {
         name: 'a transaction from before the backup',
         target: () => ({ xid: '3' }),
-        end: 'failed',
+        end: 'exited',
         reason: 'TargetNotReached',
         says: () => ['ended before the recovery target (transaction 3) was reached'],
       },
@@ -441,7 +487,7 @@ describe('recovery on a temporary server', () => {
         name: 'an LSN after a missing segment',
         target: () => ({ lsn: story.endLsn }),
         archive: remove(1),
-        end: 'failed',
+        end: 'exited',
         reason: 'WalMissing',
         says: () => [`the next required file is ${story.segments[1]!}`, 'last transaction at'],
       },
@@ -457,7 +503,7 @@ describe('recovery on a temporary server', () => {
         name: 'an LSN after a corrupt segment',
         target: () => ({ lsn: story.endLsn }),
         archive: damage(1),
-        end: 'failed',
+        end: 'exited',
         reason: 'WalDamaged',
         says: () => [story.segments[1]!],
       },
@@ -473,7 +519,7 @@ describe('recovery on a temporary server', () => {
         name: 'the end of the WAL after a truncated segment',
         target: () => ({ latest: true }),
         archive: cut(1),
-        end: 'failed',
+        end: 'exited',
         reason: 'WalDamaged',
         says: () => ['100000 instead of 16777216'],
       },
@@ -483,14 +529,14 @@ describe('recovery on a temporary server', () => {
         archive: (path) => {
           for (const name of readdirSync(path)) rmSync(join(path, name));
         },
-        end: 'failed',
+        end: 'exited',
         reason: 'WalMissing',
         says: () => ['WAL at the start of the backup', 'Recovery replayed no WAL'],
       },
       {
         name: 'a timeline that does not exist',
         target: () => ({ latest: true, timeline: 7 }),
-        end: 'failed',
+        end: 'exited',
         reason: 'TimelineUnreachable',
         says: () => ['recovery target timeline 7 does not exist'],
       },
@@ -503,7 +549,7 @@ describe('recovery on a temporary server', () => {
             : original.archiveWith(name.replaceAll(/\W/g, '-'), archive);
         const recovery = await recover(target(), {
           expected: reaching(story.endLsn),
-          ...(path === undefined ? {} : { archive: path }),
+          ...(path === undefined ? {} : { restoreCommand: from(path) }),
         });
         expect(recovery.problem?.reason, recovery.message).to.equal(reason);
         expect(recovery.end).to.equal(end);
@@ -512,12 +558,13 @@ describe('recovery on a temporary server', () => {
     }
 
     it('an unavailable archive is not mistaken for the end of the WAL', async () => {
-      const { recovery } = await restorer.recover(copy, {
-        target: targetOf({ latest: true }),
-        restoreCommand: `test %f != ${story.segments[1]!} || { echo "no peer answers" >&2; exit 126; }; ${from(original.archive)}`,
-        expected: reaching('0/0'),
-      });
-      expect(recovery).to.deep.include({ end: 'failed' });
+      const recovery = await recover(
+        { latest: true },
+        {
+          restoreCommand: `test %f != ${story.segments[1]!} || { echo "no peer answers" >&2; exit 126; }; ${from(original.archive)}`,
+        },
+      );
+      expect(recovery).to.deep.include({ end: 'exited' });
       expect(recovery.problem?.reason).to.equal('ArchiveUnavailable');
       expect(recovery.message).to.include('no peer answers').and.include(story.segments[1]!);
     });
@@ -526,11 +573,7 @@ describe('recovery on a temporary server', () => {
       const backup = join(original.root, 'with-tablespace');
       execFileSync('cp', ['-a', original.backup, backup]);
       symlinkSync(original.archive, join(backup, 'pg_tblspc', '16400'));
-      const order = {
-        target: targetOf({ latest: true }),
-        restoreCommand: from(original.archive),
-        expected: reaching('0/0'),
-      };
+      const order = requestFor({ latest: true });
       const { code, message } = await failureOf(restorer.recover({ ...copy, backup }, order));
       expect(code).to.equal('ForeignFiles');
       expect(message).to.include('pg_tblspc/16400').and.include(original.archive);
@@ -541,11 +584,7 @@ describe('recovery on a temporary server', () => {
     const hangs = (): string =>
       `if test %f = ${story.segments[1]!}; then touch ${copy.scratch}/copy/asked; exec sleep 1000; fi; ${from(original.archive)}`;
     const isAsked = (): boolean => existsSync(join(copy.scratch, 'copy', 'asked'));
-    const hanging = () => ({
-      target: targetOf({ latest: true }),
-      restoreCommand: hangs(),
-      expected: reaching('0/0'),
-    });
+    const hanging = () => requestFor({ latest: true }, { restoreCommand: hangs() });
 
     it('leaves nothing behind when cancelled', async () => {
       const failure = failureOf(restorer.recover(copy, hanging()));
@@ -567,7 +606,7 @@ describe('recovery on a temporary server', () => {
       {
         name: 'is open for inspection',
         begin: async () => {
-          await recover({ immediate: true });
+          await recover({ name: story.restorePoint });
         },
       },
     ]) {
@@ -580,14 +619,14 @@ describe('recovery on a temporary server', () => {
         await restorer.clear(copy.scratch);
         expect(readdirSync(copy.scratch)).to.deep.equal([]);
         // The next recovery reuses the same directory.
-        expect(await recover({ immediate: true })).to.deep.include({ end: 'paused' });
+        expect(await recover({ name: story.restorePoint })).to.deep.include({ end: 'promoted' });
         await restorer.remove();
         expectNothingLeft();
       });
     }
 
     it('is stopped and removed by a new instance manager if the watchdog has not acted yet', async () => {
-      await recover({ immediate: true });
+      await recover({ name: story.restorePoint });
       const next = await Restorer.begin();
       await next.clear(copy.scratch);
       await next.kill();
@@ -606,7 +645,7 @@ describe('recovery on a temporary server', () => {
         readonly role?: string;
       } = {},
     ) => ({
-      target: targetOf({ latest: true }),
+      ...requestFor({ latest: true }),
       restoreCommand: from(changes.archive ?? original.archive),
       expected: reaching(story.endLsn),
       queries: [

@@ -33,12 +33,6 @@ export interface RecoverySourceOptions extends Pick<
   readonly command: string;
 }
 
-export const buildRecoveryCommand = ({
-  command,
-  socket,
-}: Pick<RecoverySourceOptions, 'command' | 'socket'>): string =>
-  `exec ${command} ${socket} recover "%f" "%p"`;
-
 /** Opens the recovery socket and serves WAL requests until `close` is called. */
 export async function openRecoverySource(options: RecoverySourceOptions): Promise<RecoverySource> {
   const { wal, socket, command, prepare, ...rest } = options;
@@ -60,7 +54,7 @@ export async function openRecoverySource(options: RecoverySourceOptions): Promis
       : await restorer.restore(request, disconnectSignal),
   );
   return {
-    restoreCommand: buildRecoveryCommand({ command, socket }),
+    restoreCommand: `exec ${command} ${socket} recover "%f" "%p"`,
     close: async () => {
       server.close();
       await restorer.close();

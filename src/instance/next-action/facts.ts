@@ -1,4 +1,5 @@
 /** The assignment and local observations that fully determine an instance's next action. */
+import { type RestoreProgress } from '../../core/model/types/restore';
 import { type PhysicalSlotInfo } from '../../adapters/postgres/observe';
 import { type LogicalSlotReport } from '../../core/postgres/types';
 import { type Lsn } from '../../core/postgres/lsn';
@@ -64,11 +65,8 @@ export interface LocalServerState extends LeasePermissions {
   readonly overrideEndLsn: Lsn | null;
   readonly restartedFor: string | null;
   readonly positions: Readonly<Record<string, Lsn>>;
-  /**
-   * ID of a restore that ran out of WAL before its recovery target. A retry would fail the same
-   * way.
-   */
-  readonly unreachedRestoreId: string | null;
+  /** The outcome of an in-place restore's recovery, once its final position has been checked. */
+  readonly recovered: RestoreProgress | null;
   /**
    * PostgreSQL was started with client access disabled, so it is acting as neither the primary nor
    * a standby.

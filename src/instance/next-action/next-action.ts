@@ -195,18 +195,18 @@ function planRestoreActions(
 ): readonly InstanceAction[] {
   const { postgres, markers, isClientAccessDisabled } = facts;
   const isDataPresent = markers.restored === id && facts.volume.kind === 'tagged';
+  const outcome = facts.recovered?.id === id ? facts.recovered.state : null;
   switch (postgres.state) {
     case 'stopped':
-      if (isDataPresent && facts.unreachedRestoreId === id) return [];
+      if (isDataPresent && outcome === 'ended') return [];
       return [
         isDataPresent
           ? { kind: 'start-restored', id }
           : { kind: 'restore', order: { id, ...order } },
       ];
     case 'primary':
-      return isDataPresent && isClientAccessDisabled
-        ? planReconfiguration(facts)
-        : [{ kind: 'stop' }];
+      if (!isDataPresent || !isClientAccessDisabled) return [{ kind: 'stop' }];
+      return outcome === null ? [{ kind: 'start-restored', id }] : planReconfiguration(facts);
     case 'standby':
     case 'starting':
     case 'unknown':

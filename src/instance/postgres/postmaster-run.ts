@@ -17,6 +17,7 @@ import { disconnectWalConsumers } from '../../adapters/postgres/slots';
 import { errorMessage } from '../../core/base/errors';
 import { hasReached, type Position, positionAt } from '../../core/postgres/position';
 import { type ControlData, type PostgresReport } from '../../core/model/protocol';
+import { applyRecoveryLogEntry, EMPTY_RECOVERY_LOG } from '../../core/backups/restore/recovery-log';
 import { type CheckpointMonitor } from './checkpoint-progress';
 import { PostgresObserver, type PostgresObserverOptions } from './observer';
 import { FailureLogCollector } from './server-messages';
@@ -69,6 +70,8 @@ export class PostmasterRun {
   readonly ended: Promise<void>;
   phase: 'starting' | 'running' | 'stopping' | 'over' = 'starting';
   consistency = REPLAYING;
+  /** Kept only for the copy of an in-place restore. */
+  recoveryLog = EMPTY_RECOVERY_LOG;
   readyAtMs = Infinity;
   isStopRequested = false;
   /** Why the postmaster is exiting without a request, if that is known in advance. */
@@ -269,6 +272,8 @@ export class PostmasterRun {
 
   #handleLogEntry(entry: LogEntry): void {
     this.messages.add(entry);
+    if (this.isClientAccessDisabled)
+      this.recoveryLog = applyRecoveryLogEntry(this.recoveryLog, entry);
     this.consistency = trackConsistency(this.consistency, entry);
     if (isStreamingFailureMessage(entry)) this.streamFailures.add(entry.message, performance.now());
     this.#options.onLog(entry);

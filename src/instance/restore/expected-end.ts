@@ -13,10 +13,10 @@ import { type RestoreTarget } from '../../core/model/types/restore';
 import { type RecoveryWalBounds } from '../archive/recovery-source';
 import { type EndOfRecords, type WalReader } from './wal-records';
 
-interface PlannedRecovery {
+interface RecoveryToPredict {
   readonly target: RestoreTarget & { readonly timeline: number };
   readonly wal: RecoveryWalBounds;
-  readonly backup: BaseBackup;
+  readonly backup: Pick<BaseBackup, 'stopLsn'>;
   readonly isBehindAll: boolean;
   readonly stop: RecoveryStopPoint | undefined;
 }
@@ -25,35 +25,47 @@ type Prediction = ExpectedReplayEnd | { readonly because: string };
 
 /** Fails if the recovery needs the last records, and they are unreadable. */
 export async function predictReplayEnd(
-  recovery: PlannedRecovery,
+  recovery: RecoveryToPredict,
   records: WalReader,
 ): Promise<Prediction> {
-  const {
-    target: { point, timeline },
-    wal,
-    backup,
-    isBehindAll,
-    stop,
-  } = recovery;
-  const atLeast = (lsn: Lsn): ExpectedReplayEnd => ({ timeline, lsn, isExact: false });
+  const { target, wal, backup, isBehindAll } = recovery;
+  const { point, timeline } = target;
+  const endBefore = (lsn: Lsn): Lsn => previousRecordEndLsn(lsn, wal.segmentBytes);
   const findEnd = async (): Promise<EndOfRecords> =>
     (await records.findEnd(wal)) ?? { lsn: backup.stopLsn, damage: null };
-  if (point.kind === 'immediate') return atLeast(backup.stopLsn);
-  if (point.kind === 'lsn') {
-    const lsn = previousRecordEndLsn(point.lsn, wal.segmentBytes);
+  if (point.kind === 'immediate') {
+    return { timeline, lsn: endBefore(backup.stopLsn), maxLsn: backup.stopLsn };
+  }
+  const stop = recovery.stop ?? (await findStopAtLsn(recovery, records));
+  const next = stop?.isIncluded ? await records.firstFrom(wal, advanceLsn(stop.lsn, 1)) : stop?.lsn;
+  const maxLsn = next == null ? null : endBefore(next);
+  if (point.kind === 'lsn' && (stop?.isIncluded !== true || isBehindAll)) {
+    // The record at the target may have been cut off by a crash, or be unreadable.
+    const expected = { timeline, lsn: endBefore(point.lsn), maxLsn };
     const end = isBehindAll ? await findEnd() : null;
     return end === null ||
-      hasReached(positionAt(wal, end.lsn), { timeline, lsn }, { diverged: false, unknown: false })
-      ? atLeast(lsn)
+      hasReached(positionAt(wal, end.lsn), expected, { diverged: false, unknown: false })
+      ? expected
       : expectAllWal(recovery, end);
   }
-  if (stop === undefined) return expectAllWal(recovery, await findEnd());
-  if (stop.isIncluded) return atLeast(advanceLsn(stop.lsn, 1));
-  return { timeline, lsn: previousRecordEndLsn(stop.lsn, wal.segmentBytes), isExact: true };
+  if (stop === null) return expectAllWal(recovery, await findEnd());
+  return { timeline, lsn: stop.isIncluded ? advanceLsn(stop.lsn, 1) : endBefore(stop.lsn), maxLsn };
+}
+
+/**
+ * Replay stops before or after the first record that begins at the target LSN or later
+ * (xlogrecovery.c, `recoveryStopsBefore` and `recoveryStopsAfter`).
+ */
+async function findStopAtLsn(
+  { target: { point, timeline, isExclusive }, wal, isBehindAll }: RecoveryToPredict,
+  records: WalReader,
+): Promise<RecoveryStopPoint | null> {
+  const lsn = point.kind === 'lsn' && !isBehindAll ? await records.firstFrom(wal, point.lsn) : null;
+  return lsn === null ? null : { timeline, lsn, isIncluded: !isExclusive };
 }
 
 function expectAllWal(
-  { target: { timeline }, wal, backup }: PlannedRecovery,
+  { target: { timeline }, wal, backup }: RecoveryToPredict,
   end: EndOfRecords,
 ): Prediction {
   const { lsn } = latestPosition(positionAt(wal, end.lsn), positionAt(wal, backup.stopLsn));
@@ -71,7 +83,7 @@ function expectAllWal(
   const damage =
     end.damage ??
     (end.isPadded === true && continues ? 'the rest of the segment has no records' : null);
-  if (damage === null) return { timeline, lsn, isExact: false };
+  if (damage === null) return { timeline, lsn, maxLsn: null };
   return {
     because: `could not read the WAL after ${end.lsn}: ${damage}. ${formatAcceptDataLossHint({ timeline, lsn })}`,
   };

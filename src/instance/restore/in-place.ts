@@ -74,10 +74,9 @@ export async function acceptRestore(volume: string): Promise<void> {
   await enterPhase(volume, 'accepting');
 }
 
-/** Configures targeted recovery for the next start (manual: "Recovery Target"). */
-export async function prepareRecovery(dataDirectory: string, settings: string): Promise<void> {
+/** Makes the next start an archive recovery. Its settings are written before each start. */
+export async function prepareRecovery(dataDirectory: string): Promise<void> {
   await rm(join(dataDirectory, 'standby.signal'), { force: true });
-  await writeFileDurably(join(dataDirectory, RESTORE_CONFIG_FILE), settings);
   await writeFileDurably(join(dataDirectory, RECOVERY_SIGNAL), '');
 }
 

@@ -33,7 +33,7 @@ import { disableInheritedSubscriptions } from './inherited-subscriptions';
 import { TablespaceWalRewriter } from './tablespace-wal-rewriter';
 import { planRestore, type RestorePlan } from './plan';
 import { createRestoreSourceError, SourceArchive, requireBackupVersion } from './source-archive';
-import { ScratchServer, type RecoveryRequest, type RecoveryProgress } from './scratch-server';
+import { ScratchServer, type RecoveryRequest } from './scratch-server';
 import { completeTimelineHistory } from './timeline-history';
 import { withWalReader } from './wal-records';
 import { IMPORT_MANIFEST } from '../../adapters/stored/import-manifest';
@@ -181,14 +181,12 @@ async function recover(plan: RestorePlan, attempt: Attempt): Promise<RecoveryRes
       prepare: (path, name) => walRewriter.prepare(path, name),
     });
     const request: RecoveryRequest = {
-      target: { ...plan.target, action: 'promote' },
-      expected: plan.expected,
-      isBehindAll: plan.isBehindAll,
+      ...plan,
       parameters: options.parameters,
       keepsData: true,
-      inspectArchive: () => ({ histories: plan.wal.histories, damaged: archive.damaged() }),
+      damaged: () => archive.damaged(),
       restoreCommand: source.restoreCommand,
-      onProgress: (progress) => options.onProgress(formatReplayProgress(progress)),
+      onProgress: options.onProgress,
     };
     const recovery = await server.recover(request, signal).finally(() => source.close());
     if (recovery.problem === null) {
@@ -225,7 +223,3 @@ async function unpack(id: string, { archive, order, options }: Attempt): Promise
     await removeLargeTree(scratch);
   }
 }
-
-const MEGABYTE = 1024 ** 2;
-const formatReplayProgress = ({ share, at, bytesPerSecond }: RecoveryProgress): string =>
-  `replaying WAL, ${share}${at === null ? '' : ` (last transaction at ${at})`}, ${Math.round(bytesPerSecond / MEGABYTE)} MB/s`;

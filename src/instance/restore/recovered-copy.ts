@@ -52,7 +52,7 @@ export async function withRecoveredCopy(
       server.recover(copy.recovery, copy.signal),
     );
     outcome = { ...outcome, restoredTo, problem };
-    if (end !== 'promoted' && end !== 'paused') return outcome;
+    if (end === 'exited') return outcome;
     const findings = await use({ server, message, outcome, timed });
     return { ...outcome, ...findings };
   } catch (error) {

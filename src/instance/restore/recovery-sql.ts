@@ -9,7 +9,6 @@ export const RECOVERY_STATUS_SQL = `
 with role as materialized (select pg_is_in_recovery() as is_recovering)
 select
   is_recovering,
-  case when is_recovering then pg_get_wal_replay_pause_state() end as pause,
   pg_last_wal_replay_lsn() as lsn,
   to_char(pg_last_xact_replay_timestamp() at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.USZ') as at,
   case when is_recovering then
@@ -23,7 +22,6 @@ from role`;
 
 export interface RecoveryStatusRow {
   readonly is_recovering: boolean;
-  readonly pause: string | null;
   readonly lsn: string | null;
   readonly at: string | null;
   readonly timeline: number | null;

@@ -3,12 +3,8 @@
  */
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { pathExists } from '../../adapters/files/missing';
-import {
-  readControlDataWithEndLsn,
-  readHotStandbyLimits,
-} from '../../adapters/postgres/control-data';
+import { readControlDataWithEndLsn } from '../../adapters/postgres/control-data';
 import { writeFileDurably } from '../../adapters/postgres/durable-files';
 import { moveTablespacesIntoDataDirectory } from '../../adapters/postgres/tablespaces';
 import {
@@ -21,18 +17,8 @@ import {
 } from '../../core/backups/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/base/errors';
 import { type RestoreJournal } from '../../core/backups/restore/in-place';
-import { renderRestoreConfig } from '../../core/backups/restore/in-place-settings';
-import { TARGET_NOT_REACHED } from '../../core/backups/restore/recovery';
-import { withLatestRecoveryTarget } from '../../core/backups/restore/target';
-import { type RestoreTarget } from '../../core/model/types/restore';
-import {
-  RESTORE_CONFIG_FILE,
-  UPSTREAM_CONFIG_FILE,
-  type ServerEnvironment,
-} from '../../core/databases/settings';
+import { UPSTREAM_CONFIG_FILE } from '../../core/databases/settings';
 import { type Archive } from '../archive/archive';
-import { buildRecoveryCommand } from '../archive/recovery-source';
-import { getAssignedSettings } from '../postgres/configuration';
 import { writeSyncStandbyConfig } from '../postgres/data-directory';
 import { type InstanceAction } from '../next-action/action';
 import { type ActionDependencies } from '../action-context';
@@ -60,13 +46,11 @@ import { withWalReader } from './wal-records';
 import { RESTORE_JOURNAL } from '../../adapters/stored/restore-journal';
 import { putUnfinished, putUnmarked } from '../archive/last-wal';
 
-const RECOVERY_POLL_MS = 100;
-
 /** Writes the currently assigned settings to a data directory that is not in use yet. */
 export type ConfigWriter = (directory: string) => Promise<void>;
 
 type RestoreContext = ActionDependencies<
-  'archive' | 'environment' | 'machine' | 'postgres' | 'restoreMonitor' | 'state'
+  'archive' | 'environment' | 'postgres' | 'restoreMonitor' | 'state'
 >;
 
 /** Replaces the data directory with a copy of a backup, configured for recovery to the target. */
@@ -93,19 +77,14 @@ export async function restoreDataDirectory(
     onProgress('verifying the backup');
     const directory = await createStagingDirectory(dataVolume);
     const plan = await restoreMonitor.unpack(order, directory, { signal, onProgress });
-    // Promote the copy so that the user can inspect it. If recovery were only paused, transactions
-    // in progress at the recovery target would keep their locks. For example, a table that was
-    // about to be dropped could not be read.
-    const target = { ...plan.target, action: 'promote' } as const;
     await configure(directory);
     await writeSyncStandbyConfig(directory, null);
     // Clear any replication connection settings that were restored from the backup.
     await writeFileDurably(join(directory, UPSTREAM_CONFIG_FILE), '');
-    const settings = await settingsOfCopy(context, directory, target);
-    await prepareRecovery(directory, settings);
+    await prepareRecovery(directory);
     signal.throwIfAborted();
     const { id, at: startedAt } = order;
-    const { backup, caveat, isBehindAll } = plan;
+    const { backup, target, caveat, isBehindAll } = plan;
     await installCopy(context, {
       id,
       backup,
@@ -154,35 +133,16 @@ async function inspectVolume({
     markers: await readVolumeMarkers(environment.dataVolume),
     upstream: null,
     rejoin: null,
+    recovered: null,
   });
   await postgres.inspect();
 }
 
 /** The timeline histories are omitted, because their size grows quadratically. */
-const recordReplay = ({
+export const recordReplay = ({
   wal: { histories: _, ...wal },
   expected,
 }: RestorePlan): NonNullable<RestoreJournal['replay']> => ({ wal, expected });
-
-const walSocketOf = ({ wal, socketDirectory }: ServerEnvironment): ServerEnvironment['wal'] => ({
-  command: wal.command,
-  socket: join(socketDirectory, 'restore.wal'),
-});
-
-async function settingsOfCopy(
-  { environment, machine, state }: ActionDependencies<'environment' | 'machine' | 'state'>,
-  directory: string,
-  target: RestoreTarget,
-): Promise<string> {
-  const limits = await readHotStandbyLimits(directory, environment.binDirectory);
-  return renderRestoreConfig({
-    target,
-    restoreCommand: buildRecoveryCommand(walSocketOf(machine)),
-    machine,
-    parameters: getAssignedSettings(state).parameters,
-    limits,
-  });
-}
 
 /** Reinstates the original data directory. */
 export async function discardRestoredData(
@@ -194,85 +154,6 @@ export async function discardRestoredData(
     await discardDataDirectory(dataVolume);
   } else await rollBackRestore(dataVolume);
   await inspectVolume(context);
-}
-
-/**
- * Starts the restored copy, which needs no lease because it is isolated from clients. Returns once
- * the copy is promoted, and throws if PostgreSQL exits.
- */
-export async function startRestoredServer(
-  context: RestoreContext,
-  signal: AbortSignal,
-  start: () => Promise<void>,
-): Promise<void> {
-  const { archive, environment, machine, restoreMonitor } = context;
-  const { dataVolume } = environment;
-  const stored = await RESTORE_JOURNAL.read(dataVolume);
-  if (stored === null) throw new Error('could not start the restored copy: its journal is missing');
-  await archive.prepare();
-  // A restore that an earlier version began has no recorded plan.
-  const replay = stored.replay ?? recordReplay(await restoreMonitor.replan(stored, signal));
-  const journal = { ...stored, replay };
-  if (stored.replay === null) await RESTORE_JOURNAL.write(dataVolume, journal);
-  // The volume's own spool directory is emptied whenever PostgreSQL starts.
-  const spoolDirectory = join(dataDirectory(dataVolume), 'pgsql_tmp_wal');
-  const source = await archive.recoverySource(
-    {
-      ...walSocketOf(machine),
-      wal: { ...replay.wal, histories: (await archive.contents())?.histories ?? {} },
-      spoolDirectory,
-      prepare: (_, name) => {
-        restoreMonitor.recordRequest(name, replay.wal.segmentBytes);
-        return Promise.resolve();
-      },
-    },
-    () => restoreMonitor.fetchLostWal(journal, signal),
-  );
-  await recoverCopy(context, journal, signal, start).finally(() => source.close());
-}
-
-async function recoverCopy(
-  context: ActionDependencies<'environment' | 'machine' | 'postgres' | 'state'>,
-  journal: RestoreJournal,
-  signal: AbortSignal,
-  start: () => Promise<void>,
-): Promise<void> {
-  const { environment, postgres, state } = context;
-  // The replayed WAL may have raised limits such as `max_connections` above their values in the
-  // backup. Update the settings so that recovery can resume.
-  const directory = dataDirectory(environment.dataVolume);
-  await writeFileDurably(
-    join(directory, RESTORE_CONFIG_FILE),
-    await settingsOfCopy(context, directory, journal.target),
-  );
-  try {
-    await start();
-    for (;;) {
-      signal.throwIfAborted();
-      await postgres.observe();
-      if (postgres.report.state === 'primary') return;
-      if (postgres.report.state === 'stopped') break;
-      await sleep(RECOVERY_POLL_MS);
-    }
-  } catch (error) {
-    if (!TARGET_NOT_REACHED.test(errorMessage(error))) throw error;
-  }
-  const logged = postgres.run?.messages.startupError ?? '';
-  if (TARGET_NOT_REACHED.test(logged)) {
-    if (journal.isBehindAll) {
-      const toEnd = {
-        ...journal,
-        target: withLatestRecoveryTarget(journal.target),
-        isBehindAll: false,
-      };
-      await RESTORE_JOURNAL.write(environment.dataVolume, toEnd);
-      await recoverCopy(context, toEnd, signal, start);
-      return;
-    }
-    state.set({ unreachedRestoreId: journal.id });
-  }
-  const message = `PostgreSQL exited while recovering the restored data: ${logged}`;
-  throw new OperatingError('transient', 'RecoveryEnded', message);
 }
 
 /**

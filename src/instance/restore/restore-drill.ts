@@ -27,12 +27,10 @@ export async function runRestoreDrill(
   copy: ScratchCopy,
   { queries, rehearse }: DrillOptions,
 ): Promise<DrillReport> {
-  const { recovery, binDirectory, signal } = copy;
-  // The copy is always promoted, because installing the amcheck extension requires a writable server.
-  const target = { ...recovery.target, action: 'promote' } as const;
+  const { binDirectory, signal } = copy;
   const checks: RestoreCheckResult[] = [];
   const outcome = await withRecoveredCopy(
-    { ...copy, recovery: { ...recovery, target } },
+    copy,
     'DrillFailed',
     async ({ server, outcome: { problem }, timed }) => {
       const tested = { address: server.address, binDirectory };

@@ -2,11 +2,9 @@
  * Monitors an in-place restore. It reports whether the target is reachable before any data is
  * changed, and then reports recovery progress.
  */
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import pLimit from 'p-limit';
-import { type LocalConnection } from '../../adapters/postgres/local-connection';
 import { rejectExternalTablespaces } from '../../adapters/postgres/tablespaces';
 import { parseWalSegmentName, segmentStartLsn } from '../../core/backups/archive/wal-files';
 import { describeCorruptBackup } from '../../core/backups/damage';
@@ -14,15 +12,9 @@ import { errorMessage, OperatingError, hasErrorCode } from '../../core/base/erro
 import { type Lsn } from '../../core/postgres/lsn';
 import { type Position } from '../../core/postgres/position';
 import { type PostgresReport, type Report, type Assignment } from '../../core/model/protocol';
-import {
-  parseTimelineHistory,
-  timelineHistoryFileName,
-  newestTimelineHistory,
-} from '../../core/postgres/timelines';
+import { newestTimelineHistory } from '../../core/postgres/timelines';
 import { RESTORE_REFUSALS } from '../../core/backups/restore/bootstrap';
 import { RESTORE_FILE_NAMES, type RestoreJournal } from '../../core/backups/restore/in-place';
-import { type RecoveryResult, evaluateRecovery } from '../../core/backups/restore/recovery';
-import { EMPTY_RECOVERY_LOG } from '../../core/backups/restore/recovery-log';
 import { describeRecoveryTarget } from '../../core/backups/restore/target';
 import {
   type InPlaceRestoreRequest,
@@ -33,7 +25,6 @@ import { type Archive } from '../archive/archive';
 import { type BackupManager } from '../backup/backups';
 import { requireDiskSpace } from '../backup/disk-space';
 import { estimateBackupChainBytes, requireScratchSpace, unpackBackupChain } from '../backup/unpack';
-import { dataDirectory } from '../volume/volume';
 import {
   LOST_TAIL_CAVEAT,
   findUnconfirmedEnd,
@@ -44,13 +35,6 @@ import {
 import { planRestore, type RestorePlan } from './plan';
 import { type WalSegmentSwitcher } from './wal-switcher';
 import { withWalReader } from './wal-records';
-import {
-  IMPORT_SUBSCRIPTIONS_SQL,
-  INVALID_DATABASES_SQL,
-  RECOVERY_STATUS_SQL,
-  type RecoveryStatusRow,
-} from './recovery-sql';
-import { type Worker } from '../workers/worker';
 import { type Log } from '../../adapters/log';
 import { type OffSiteRecall, type RecalledFiles } from '../off-site/recall';
 import {
@@ -79,23 +63,19 @@ export interface RestoreMonitorOptions extends RestorePreparationOptions {
   /** How far the primary's WAL has reached according to the operator. */
   readonly reachedPositions: () => readonly Position[];
   readonly archiveRemainingWal: () => Promise<void>;
-  readonly postgres: { readonly connection: LocalConnection; readonly report: PostgresReport };
+  readonly postgres: { readonly report: PostgresReport };
   /** Whether PostgreSQL is about to run as the primary, and has not failed to start. */
   readonly isStarting: () => boolean;
   /** Returns the ID of the restore that produced the current data directory, or null. */
   readonly restored: () => string | null;
-  /** ID of a restore that reached the end of WAL before its target. */
-  readonly unreachedRestoreId: () => string | null;
+  /** The outcome of the last recovery of a restored copy. */
+  readonly recovered: () => RestoreProgress | null;
   readonly onChange: () => void;
 }
 
-const WATCH_EVERY_MS = 500;
-const QUERY_MAX_MS = 2000;
+const START_POLL_MS = 500;
 
-export class RestoreMonitor implements Worker {
-  readonly name = 'restore-progress';
-  readonly intervalMs = WATCH_EVERY_MS;
-  readonly maxBackoffMs = WATCH_EVERY_MS;
+export class RestoreMonitor {
   readonly #options: RestoreMonitorOptions;
   #isArchiveOffered = false;
   #requestedId: string | null = null;
@@ -114,7 +94,6 @@ export class RestoreMonitor implements Worker {
   #lostTail: string | null = null;
   #checkProgress: string | null = null;
   #feasibility: RestoreFeasibility | null = null;
-  #progress: RestoreProgress | null = null;
   /**
    * Caches the plan. A recovery target's position never changes, so the WAL is searched only once,
    * while the primary is still running.
@@ -138,12 +117,12 @@ export class RestoreMonitor implements Worker {
   }
 
   #restored(): RestoreProgress | null {
-    const id = this.#options.restored();
-    const isRunning = this.#options.postgres.report.state === 'primary';
+    const { restored, recovered, postgres } = this.#options;
+    const [id, outcome] = [restored(), recovered()];
     if (id === null) return null;
-    if (this.#progress?.id === id && isRunning) return this.#progress;
-    const state = this.#options.unreachedRestoreId() === id ? 'ended' : 'replaying';
-    return { id, state, lsn: this.#requestedLsn, lastCommitAt: null };
+    const isRunning = postgres.report.state === 'primary';
+    if (outcome?.id === id && (isRunning || outcome.state === 'ended')) return outcome;
+    return { id, state: 'replaying', lsn: this.#requestedLsn, lastCommitAt: null };
   }
 
   recordRequest(name: string, segmentBytes: number): void {
@@ -372,7 +351,7 @@ export class RestoreMonitor implements Worker {
       if (isComplete && isBeyondWal) throw error;
     }
     // A refusal would advise giving up commits that a starting server is about to archive.
-    while (!isComplete && isStarting()) await sleep(WATCH_EVERY_MS, undefined, { signal });
+    while (!isComplete && isStarting()) await sleep(START_POLL_MS, undefined, { signal });
     if (!isComplete) {
       await (postgres.report.state === 'primary'
         ? present.archive()
@@ -402,73 +381,5 @@ export class RestoreMonitor implements Worker {
     } finally {
       release();
     }
-  }
-
-  /** Warnings that the user should see before accepting the restore. */
-  async #describeWarnings(): Promise<string> {
-    const { volume, postgres } = this.#options;
-    const caveat = (await RESTORE_JOURNAL.read(volume))?.caveat ?? null;
-    const invalid = await postgres.connection.query<{ database: string }>(INVALID_DATABASES_SQL, {
-      timeoutMs: QUERY_MAX_MS,
-    });
-    const names = invalid.map(({ database }) => database).join(', ');
-    const words = `an interrupted DROP DATABASE left these databases invalid and inaccessible: ${names}`;
-    return [...(caveat === null ? [] : [caveat]), ...(names === '' ? [] : [words])].join('; ');
-  }
-
-  isEnabled(): boolean {
-    const { postgres, restored } = this.#options;
-    const { report } = postgres;
-    if (restored() === null) return false;
-    return report.state === 'primary' || (report.state === 'standby' && report.isWarm !== true);
-  }
-
-  async run(): Promise<void> {
-    const { postgres, restored, onChange } = this.#options;
-    const id = restored();
-    if (id === null) return;
-    const query = { timeoutMs: QUERY_MAX_MS };
-    const [row] = await postgres.connection.query<RecoveryStatusRow>(RECOVERY_STATUS_SQL, query);
-    if (row === undefined || restored() !== id) return;
-    const before = JSON.stringify(this.#progress);
-    const state = row.is_recovering ? 'replaying' : 'reached';
-    const findings = state === 'reached' ? await this.#inspectRestoredData(row) : {};
-    this.#progress = { id, state, lsn: row.lsn, lastCommitAt: row.at, ...findings };
-    if (JSON.stringify(this.#progress) !== before) onChange();
-  }
-
-  async #inspectRestoredData({ timeline }: RecoveryStatusRow): Promise<Partial<RestoreProgress>> {
-    const { problem } = await this.#evaluate(timeline);
-    const remark = await this.#describeWarnings();
-    const subscriptions = await this.#options.postgres.connection.query(IMPORT_SUBSCRIPTIONS_SQL, {
-      timeoutMs: QUERY_MAX_MS,
-    });
-    return {
-      ...(remark === '' ? {} : { remark }),
-      ...(subscriptions.length === 0 ? {} : { hasImportSubscription: true }),
-      ...(problem === null ? {} : { state: 'ended', remark: problem.message }),
-    };
-  }
-
-  /** The end of replay is read from the history file, because a restart loses it and the log. */
-  async #evaluate(timeline: number | null): Promise<Pick<RecoveryResult, 'problem'>> {
-    const { volume, archive } = this.#options;
-    const journal = await RESTORE_JOURNAL.read(volume);
-    // The restore has just been accepted.
-    if (journal === null || journal.phase === 'accepting') return { problem: null };
-    if (journal.replay === null) {
-      throw new Error('could not check the restored copy: its journal has no plan');
-    }
-    const path = join(dataDirectory(volume), 'pg_wal', timelineHistoryFileName(timeline ?? 0));
-    const end = parseTimelineHistory(await readFile(path, 'utf8')).at(-1);
-    return evaluateRecovery({
-      end: 'promoted',
-      log: EMPTY_RECOVERY_LOG,
-      target: journal.target,
-      replayed: { lsn: end?.endLsn ?? null, at: null, timeline },
-      expected: journal.replay.expected,
-      segmentBytes: journal.replay.wal.segmentBytes,
-      damaged: archive.damaged(),
-    });
   }
 }

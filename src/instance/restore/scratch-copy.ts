@@ -68,16 +68,11 @@ export async function withScratchCopy<T>(
       signal,
       backup: plan.backup,
       recovery: {
-        target: plan.target,
-        expected: plan.expected,
-        isBehindAll: plan.isBehindAll,
+        ...plan,
         parameters: selectScratchParameters(settings),
         restoreCommand: source.restoreCommand,
-        inspectArchive: () => ({
-          histories: plan.wal.histories,
-          damaged: environment.archive.damaged(),
-        }),
-        onProgress: ({ share }) => onProgress(`replaying WAL, ${share}`),
+        damaged: () => environment.archive.damaged(),
+        onProgress,
       },
       unpackBackup: async () => {
         // Incremental backups are extracted here before they are combined.

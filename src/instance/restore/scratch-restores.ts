@@ -14,11 +14,7 @@ import {
   type ScratchRestoreOutcome,
   type ScratchRestoreProgress,
 } from '../../core/model/types/restore';
-import {
-  DRILL_RECOVERY_TARGET,
-  NOTHING_RESTORED,
-  formatRestoreOutcome,
-} from '../../core/backups/restore/scratch-restore';
+import { NOTHING_RESTORED, formatRestoreOutcome } from '../../core/backups/restore/scratch-restore';
 import { type Archive } from '../archive/archive';
 import { type BackupManager } from '../backup/backups';
 import { type BackupCatalogue } from '../backup/catalogue';
@@ -252,17 +248,14 @@ export class ScratchRestoreRunner {
     const { database, owner: role } = settings;
     const name = 'the validation query in the cluster file';
     const rehearsal = { scratch: copy.scratch, programs: this.#options.programs, settings, signal };
-    const { backup, restoredTo, durations, problem, upgrade } = await runRestoreDrill(
-      { ...copy, recovery: { ...copy.recovery, target: { ...DRILL_RECOVERY_TARGET, timeline } } },
-      {
-        queries: query === null ? [] : [{ name, database, role, query, expect: TRUE }],
-        rehearse: async (server) => {
-          if (wanted === null) return undefined;
-          onProgress(`rehearsing the upgrade to PostgreSQL ${wanted.to}`);
-          return await rehearseUpgrade(server, { ...wanted, ...rehearsal });
-        },
+    const { backup, restoredTo, durations, problem, upgrade } = await runRestoreDrill(copy, {
+      queries: query === null ? [] : [{ name, database, role, query, expect: TRUE }],
+      rehearse: async (server) => {
+        if (wanted === null) return undefined;
+        onProgress(`rehearsing the upgrade to PostgreSQL ${wanted.to}`);
+        return await rehearseUpgrade(server, { ...wanted, ...rehearsal });
       },
-    );
+    });
     const end = { timeline, lsn: restoredTo?.lsn ?? '0/0' };
     const shortfall = verifyDrillEndLsn(end, primary, wal.histories);
     const rehearsed = upgrade === undefined || shortfall !== null ? {} : { upgrade };
@@ -278,6 +271,8 @@ export class ScratchRestoreRunner {
     const access = { port: this.#options.previewPort, hba: settings.hba };
     return await withRecoveredCopy({ ...copy, access }, 'RestoreFailed', async (recovered) => {
       const { server, message, outcome } = recovered;
+      // A dump of this copy would succeed with the wrong rows.
+      if (outcome.problem !== null) return outcome;
       const open = new OpenPreview({ address: server.address, binDirectory: copy.binDirectory });
       this.#open = open;
       const words = caveat === null ? message : `${message}; ${caveat}`;

@@ -6,48 +6,30 @@
 import { chmod, readdir, rm, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isDeepStrictEqual } from 'node:util';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
-import { parseControlData } from '../../adapters/postgres/control-data';
-import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
-import { explainPostgresFailure } from '../../adapters/postgres/failures';
+import { writeFileDurably } from '../../adapters/postgres/durable-files';
 import {
   LocalConnection,
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
-import { type LogEntry } from '../../adapters/postgres/log-line';
-import { type Postmaster } from '../../adapters/postgres/postmaster';
-import { runProgram } from '../../adapters/postgres/programs';
 import { type Log } from '../../adapters/log';
-import { errorMessage, OperatingError } from '../../core/base/errors';
-import { type Lsn } from '../../core/postgres/lsn';
+import { type HotStandbyLimits } from '../../core/postgres/limits';
 import { along, bytesBehind, positionAt } from '../../core/postgres/position';
-import {
-  evaluateRecovery,
-  rejectTargetBeforeBackup,
-  type RecoveryResult,
-  type RecoveryObservation,
-  TARGET_NOT_REACHED,
-} from '../../core/backups/restore/recovery';
-import { type ExpectedReplayEnd } from '../../core/backups/restore/replay-range';
-import { type RecoveredPosition, type RestoreTarget } from '../../core/model/types/restore';
+import { type RecoveryResult } from '../../core/backups/restore/recovery';
+import { type RestoreTarget } from '../../core/model/types/restore';
 import {
   EMPTY_RECOVERY_LOG,
   applyRecoveryLogEntry,
   type RecoveryLog,
 } from '../../core/backups/restore/recovery-log';
-import { withLatestRecoveryTarget } from '../../core/backups/restore/target';
 import {
-  parseRecoveryParameterLimits,
-  mergeRecoveryParameterLimits,
   renderScratchServerHba,
   renderScratchServerSettings,
-  type RecoveryParameterLimits,
 } from '../../core/backups/restore/scratch-settings';
 import { MAIN_CONFIG_FILE, HBA_FILE } from '../../core/databases/settings';
 import { startWatchdog, type Watchdog } from '../lease/watchdog';
-import { RECOVERY_STATUS_SQL, type RecoveryStatusRow } from './recovery-sql';
+import { type PlannedRecovery, type RecoveryRun, runRecovery } from './recovery-driver';
 import { assertNoExternalPaths, removeScratchDirectory, type ScratchDirectory } from './scratch';
 import { TemporaryServer } from '../postgres/temporary-server';
 
@@ -71,29 +53,13 @@ export interface ScratchServerAccess {
   readonly hba: readonly string[];
 }
 
-export interface RecoveryRequest {
-  readonly target: RestoreTarget;
+export interface RecoveryRequest extends PlannedRecovery {
   readonly restoreCommand: string;
   /** Parameters required to read the data. The original server's other settings are not used. */
   readonly parameters?: Readonly<Record<string, string>>;
   /** Whether the data directory will be kept after a successful recovery. See `keep`. */
   readonly keepsData?: boolean;
-  readonly expected: ExpectedReplayEnd;
-  /** Returns archive details that are used to diagnose a recovery that ended early. */
-  readonly inspectArchive?: () => Pick<RecoveryObservation, 'histories' | 'damaged'>;
-  /** Whether the recovery target lies after the last WAL record. See `RestorePlan`. */
-  readonly isBehindAll?: boolean;
-  readonly onProgress?: (progress: RecoveryProgress) => void;
-}
-
-export interface RecoveryProgress {
-  readonly lsn: Lsn;
-  /** The completion time of the last replayed transaction, in ISO 8601 format. */
-  readonly at: string | null;
-  /** The average WAL replay rate since replay began. */
-  readonly bytesPerSecond: number;
-  /** The share of the required WAL that has been replayed, such as `40%`, or the LSN if unknown. */
-  readonly share: string;
+  readonly onProgress?: (text: string) => void;
 }
 
 /**
@@ -102,15 +68,9 @@ export interface RecoveryProgress {
  */
 const PORT = 5432;
 const POLL_MS = 100;
-const QUERY_MAX_MS = 10_000;
+const MEGABYTE = 1024 ** 2;
 /** How long to wait for log lines that are still in transit or buffered pending a DETAIL line. */
 const LOG_SETTLES_MS = 50;
-/**
- * The maximum number of starts. Recovery must restart whenever the WAL raises one of five
- * parameters, such as `max_connections`, and each parameter may have been raised more than once.
- */
-const MAX_STARTS = 20;
-const NOTHING_REPLAYED: RecoveredPosition = { lsn: null, at: null, timeline: null };
 /** Files that would change the startup mode or that belong to the original server. */
 const STALE_FILES: readonly string[] = ['standby.signal', 'postmaster.pid', 'postmaster.opts'];
 /** This file is emptied, because it is read last and would override the generated settings. */
@@ -125,8 +85,6 @@ export class ScratchServer {
   readonly #options: ScratchServerOptions;
   readonly #watchdog: Watchdog;
   #server: TemporaryServer | null = null;
-  #log: RecoveryLog = EMPTY_RECOVERY_LOG;
-  #startedAtMs = 0;
 
   constructor(options: ScratchServerOptions) {
     const { scratch, socketDirectory, log } = options;
@@ -140,40 +98,19 @@ export class ScratchServer {
     });
   }
 
-  /**
-   * Replays up to the target, and returns when recovery has succeeded or failed. The result's `end`
-   * field shows whether the server is still running. Throws if recovery could not be attempted or
-   * was aborted.
-   */
+  /** See `runRecovery`. The result's `end` field shows whether the server is still running. */
   async recover(request: RecoveryRequest, signal: AbortSignal): Promise<RecoveryResult> {
-    let order = request;
-    const { dataDirectory } = this.#options.scratch;
-    await assertNoExternalPaths(dataDirectory);
-    const label = (await readTextFileIfExists(join(dataDirectory, 'backup_label'))) ?? '';
-    const refused = rejectTargetBeforeBackup(order.target, label);
-    if (refused !== null) return refused;
-    const control = await this.#readControl();
-    let { minimums } = control;
-    for (let starts = 1; ; starts += 1) {
-      await this.#prepare(order, minimums);
-      const observation = await this.#run(order, control.segmentBytes, signal);
-      const recovery = this.#evaluateResult(observation);
-      // Without hot standby, a low limit is an ordinary error. Replay has updated the control file.
-      const recorded = recovery.end === 'failed' ? (await this.#readControl()).minimums : {};
-      const raised = mergeRecoveryParameterLimits(minimums, recorded);
-      const isTooLow =
-        recovery.problem?.reason === 'ParameterTooLow' || !isDeepStrictEqual(raised, minimums);
-      const isAtEnd =
-        TARGET_NOT_REACHED.test(observation.log.failure ?? '') && order.isBehindAll === true;
-      if (!(isTooLow || isAtEnd) || starts === MAX_STARTS) return recovery;
-      if (isAtEnd) {
-        order = { ...order, target: withLatestRecoveryTarget(order.target), isBehindAll: false };
-      }
-      // The original server raised these parameters after the backup was taken. Restart with the
-      // higher values to resume replay.
-      minimums = mergeRecoveryParameterLimits(raised, observation.log.tooLow);
-      await this.stop();
-    }
+    const { scratch, binDirectory } = this.#options;
+    await assertNoExternalPaths(scratch.dataDirectory);
+    return await runRecovery(request, {
+      directory: scratch.dataDirectory,
+      binDirectory,
+      connection: this.connection,
+      run: async (target, limits) => {
+        await this.#prepare(request, target, limits);
+        return await this.#run(request, signal);
+      },
+    });
   }
 
   /** Waits for the server to exit, or for `isOver`. Throws if `signal` is aborted first. */
@@ -217,19 +154,11 @@ export class ScratchServer {
     await removeScratchDirectory(this.#options.scratch);
   }
 
-  async #readControl(): Promise<{
-    readonly minimums: RecoveryParameterLimits;
-    readonly segmentBytes: number;
-  }> {
-    const { scratch, binDirectory } = this.#options;
-    const text = await runProgram('pg_controldata', ['-D', scratch.dataDirectory], {
-      binDirectory,
-    });
-    const { segmentBytes } = parseControlData(text);
-    return { minimums: parseRecoveryParameterLimits(text), segmentBytes: Number(segmentBytes) };
-  }
-
-  async #prepare(order: RecoveryRequest, minimums: RecoveryParameterLimits): Promise<void> {
+  async #prepare(
+    order: RecoveryRequest,
+    target: RestoreTarget,
+    minimums: HotStandbyLimits,
+  ): Promise<void> {
     const { scratch, access } = this.#options;
     const { dataDirectory } = scratch;
     const { socketDirectory, port } = this.address;
@@ -239,7 +168,7 @@ export class ScratchServer {
       majorVersion: Number(await readFile(join(dataDirectory, 'PG_VERSION'), 'utf8')),
       isOpen: access !== undefined,
       restoreCommand: order.restoreCommand,
-      target: order.target,
+      target,
       minimums,
       parameters: order.parameters ?? {},
       keepsData: order.keepsData ?? false,
@@ -256,15 +185,11 @@ export class ScratchServer {
     await writeFileDurably(join(dataDirectory, 'recovery.signal'), '');
   }
 
-  async #run(
-    order: RecoveryRequest,
-    segmentBytes: number,
-    signal: AbortSignal,
-  ): Promise<RecoveryObservation> {
+  async #run(request: RecoveryRequest, signal: AbortSignal): Promise<RecoveryRun> {
     const { scratch, binDirectory, socketDirectory } = this.#options;
     signal.throwIfAborted();
-    this.#log = EMPTY_RECOVERY_LOG;
-    this.#startedAtMs = performance.now();
+    let log = EMPTY_RECOVERY_LOG;
+    const startedAtMs = performance.now();
     const server = await TemporaryServer.start({
       directory: scratch.dataDirectory,
       binDirectory,
@@ -272,99 +197,38 @@ export class ScratchServer {
       description: 'the restored server',
       errorCode: 'StopFailed',
       isLowPriority: true,
-      onLog: (entry) => this.#read(entry, order),
+      onLog: (entry) => {
+        const { message, level, fields } = entry;
+        const before = log.progressLsn;
+        log = applyRecoveryLogEntry(log, entry);
+        if (log.progressLsn !== before) reportProgress(request, log, startedAtMs);
+        this.#options.log.debug(message, { postgres: level, throwaway: true, ...fields });
+      },
     });
     this.#server = server;
-    return await server.untilAborted(signal, async () => {
-      const { end, replayed } = await this.#watch(server.postmaster, order);
-      signal.throwIfAborted();
-      if (end !== 'exited') await sleep(LOG_SETTLES_MS);
-      const { target, expected } = order;
-      const wal = { expected, segmentBytes, ...order.inspectArchive?.() };
-      return { end, log: this.#log, target, replayed, ...wal };
-    });
+    const readiness = await server.untilAborted(signal, () => server.postmaster.ready(false));
+    signal.throwIfAborted();
+    if (readiness === null) return { end: 'exited', log };
+    await sleep(LOG_SETTLES_MS);
+    return { end: 'promoted', log };
   }
+}
 
-  async #watch(
-    postmaster: Postmaster,
-    order: RecoveryRequest,
-  ): Promise<Pick<RecoveryObservation, 'end' | 'replayed'>> {
-    let replayed = NOTHING_REPLAYED;
-    await postmaster.ready(false);
-    while (!postmaster.hasExited) {
-      const row = await this.#observe();
-      if (row !== null) {
-        replayed = { lsn: row.lsn, at: row.at, timeline: row.timeline };
-        this.#reportProgress(order, row.lsn, row.at);
-        if (!row.is_recovering) return { end: 'promoted', replayed };
-        if (row.pause === 'paused') return { end: 'paused', replayed };
-      }
-      await postmaster.exitsWithin(POLL_MS);
-    }
-    await postmaster.exited;
-    return { end: 'exited', replayed };
-  }
-
-  /**
-   * Queries the recovery status. Returns null if the query fails, which can happen during a
-   * promotion or shutdown.
-   */
-  async #observe(): Promise<RecoveryStatusRow | null> {
-    try {
-      const query = { timeoutMs: QUERY_MAX_MS };
-      const [row] = await this.connection.query<RecoveryStatusRow>(RECOVERY_STATUS_SQL, query);
-      return row ?? null;
-    } catch (error) {
-      this.#options.log.debug('Could not query the temporary server', {
-        error: errorMessage(error),
-      });
-      return null;
-    }
-  }
-
-  #read(entry: LogEntry, order: RecoveryRequest): void {
-    const before = this.#log.progressLsn;
-    this.#log = applyRecoveryLogEntry(this.#log, entry);
-    const { progressLsn } = this.#log;
-    if (progressLsn !== before) this.#reportProgress(order, progressLsn, null);
-    const { log } = this.#options;
-    log.debug(entry.message, { postgres: entry.level, throwaway: true, ...entry.fields });
-  }
-
-  #reportProgress(
-    { onProgress, expected }: RecoveryRequest,
-    lsn: Lsn | null,
-    at: string | null,
-  ): void {
-    const { redoFromLsn } = this.#log;
-    if (onProgress === undefined || lsn === null || redoFromLsn === null) return;
-    const seconds = (performance.now() - this.#startedAtMs) / 1000;
-    const start = positionAt(expected, redoFromLsn);
-    const bytes = along(start).bytesBetween(start.lsn, lsn);
-    const total = bytesBehind(start, expected, { diverged: null, unknown: null });
-    const share =
-      total === null || total === 0
-        ? `at ${lsn}`
-        : `${Math.min(100, Math.floor((100 * bytes) / total))}%`;
-    onProgress({ lsn, at, share, bytesPerSecond: Math.round(bytes / seconds) });
-  }
-
-  /**
-   * Evaluates the recovery result. Failures that `evaluateRecovery` does not recognize are
-   * classified as general PostgreSQL errors.
-   */
-  #evaluateResult(observation: RecoveryObservation): RecoveryResult {
-    const recovery = evaluateRecovery(observation);
-    if (recovery.problem?.reason !== 'RecoveryFailed') return recovery;
-    const failure = new OperatingError('transient', 'ProgramFailed', recovery.problem.message);
-    const explained = explainPostgresFailure(
-      failure,
-      'could not replay WAL on the restored copy',
-      'RecoveryFailed',
-    ) as OperatingError;
-    const { code: reason, message } = explained;
-    return { ...recovery, message, problem: { reason, message } };
-  }
+function reportProgress(
+  { onProgress, expected }: RecoveryRequest,
+  { redoFromLsn, progressLsn: lsn }: RecoveryLog,
+  startedAtMs: number,
+): void {
+  if (lsn === null || redoFromLsn === null) return;
+  const seconds = (performance.now() - startedAtMs) / 1000;
+  const start = positionAt(expected, redoFromLsn);
+  const bytes = along(start).bytesBetween(start.lsn, lsn);
+  const total = bytesBehind(start, expected, { diverged: null, unknown: null });
+  const share =
+    total === null || total === 0
+      ? `at ${lsn}`
+      : `${Math.min(100, Math.floor((100 * bytes) / total))}%`;
+  onProgress?.(`replaying WAL, ${share}, ${Math.round(bytes / seconds / MEGABYTE)} MB/s`);
 }
 
 async function emptyDirectory(path: string): Promise<void> {

@@ -106,7 +106,7 @@ export async function closeArchives(archives: Archives): Promise<void> {
   await archives.scratchRestores.close();
 }
 
-/** Starts the archive's workers, and returns the restore monitor, which is not yet started. */
+/** Starts the archive's workers, and returns the restore monitor. */
 export function connectArchives(
   context: InstanceDependencies & { readonly postgres: LocalPostgres },
 ): RestoreMonitor {
@@ -137,7 +137,7 @@ export function connectArchives(
       state.values.problem === null &&
       ['stopped', 'starting'].includes(postgres.report.state),
     restored: () => state.values.markers.restored,
-    unreachedRestoreId: () => state.values.unreachedRestoreId,
+    recovered: () => state.values.recovered,
     binDirectory: environment.binDirectory,
     volume: environment.dataVolume,
     scratch: scratchRootDirectory(environment.archiveVolume),

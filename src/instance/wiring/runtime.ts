@@ -38,7 +38,6 @@ export function assembleRuntime(dependencies: InstanceDependencies): InstanceRun
     dockerDisk,
     context.summaries,
     context.walConsistency,
-    restoreMonitor,
     loads,
     createRolesWorker(context),
     ...(sharedFolder === null ? [] : [createIdleArchiveWorker(context)]),

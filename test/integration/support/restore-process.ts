@@ -12,7 +12,6 @@ import {
 } from '../../../src/instance/restore/scratch';
 import {
   ScratchServer,
-  type RecoveryProgress,
   type ScratchServerOptions,
 } from '../../../src/instance/restore/scratch-server';
 import { type Call, type Copy } from './restorer';
@@ -28,10 +27,7 @@ async function obey(call: Call): Promise<unknown> {
       const options = await optionsOf(call.copy);
       await materialise(call.copy.backup, options.scratch.dataDirectory);
       throwaway = new ScratchServer(options);
-      const progress: RecoveryProgress[] = [];
-      const onProgress = (seen: RecoveryProgress): void => void progress.push(seen);
-      const recovery = await throwaway.recover({ ...call.order, onProgress }, calling.signal);
-      return { recovery, progress };
+      return await throwaway.recover(call.order, calling.signal);
     }
     case 'drill': {
       calling = new AbortController();

@@ -6,10 +6,7 @@ import { OperatingError } from '../../../src/core/base/errors';
 import { type RecoveryResult } from '../../../src/core/backups/restore/recovery';
 import { type Reason } from '../../../src/core/base/reasons';
 import { type DrillOptions, type DrillReport } from '../../../src/instance/restore/restore-drill';
-import {
-  type RecoveryRequest,
-  type RecoveryProgress,
-} from '../../../src/instance/restore/scratch-server';
+import { type RecoveryRequest } from '../../../src/instance/restore/scratch-server';
 import { runAs } from './instance-process';
 import { SERVER_LOADER, SERVER_VARIABLES } from '../../support/loader';
 
@@ -27,11 +24,6 @@ export type Call =
   | { readonly kind: 'query'; readonly text: string }
   | { readonly kind: 'call off' | 'remove' }
   | { readonly kind: 'clear'; readonly scratch: string };
-
-export interface Recovered {
-  readonly recovery: RecoveryResult;
-  readonly progress: readonly RecoveryProgress[];
-}
 
 interface Answer {
   readonly id: number;
@@ -64,8 +56,8 @@ export class Restorer {
     });
   }
 
-  async recover(copy: Copy, order: RecoveryRequest): Promise<Recovered> {
-    return (await this.#call({ kind: 'recover', copy, order })) as Recovered;
+  async recover(copy: Copy, order: RecoveryRequest): Promise<RecoveryResult> {
+    return (await this.#call({ kind: 'recover', copy, order })) as RecoveryResult;
   }
 
   async drill(copy: Copy, order: RecoveryRequest & DrillOptions): Promise<DrillReport> {

@@ -128,7 +128,7 @@ const facts = (changes: Partial<LocalServerState>): LocalServerState => ({
   unreachableAddress: null,
   isClientAccessDisabled: false,
   isUnreadable: false,
-  unreachedRestoreId: null,
+  recovered: null,
   ...changes,
 });
 const empty = { volume: { kind: 'empty' }, postgres: nothing } as const;
@@ -262,6 +262,16 @@ const rows: readonly Row[] = [
   {
     name: 'a restored copy starts isolated from clients',
     facts: { task: restored, postgres: stopped(false), markers: withCopy },
+    action: { kind: 'start-restored', id: 'r1' },
+  },
+  {
+    name: 'a running copy is checked if its recovery was interrupted before the check',
+    facts: {
+      task: restored,
+      postgres: runsPrimary,
+      markers: withCopy,
+      isClientAccessDisabled: true,
+    },
     action: { kind: 'start-restored', id: 'r1' },
   },
   {

@@ -204,24 +204,32 @@ describe('an in-place restore', () => {
     expect(await tablespaceOf(volume, 'pgdata')).to.equal('present');
   });
 
-  it('configures the recovery target in the copy', async () => {
+  it('requests archive recovery of the copy, and removes its settings afterwards', async () => {
     await begin();
     await place('pgdata.new', 'first');
-    await prepareRecovery(join(volume, 'pgdata.new'), "recovery_target_name = 'a'\n");
+    await prepareRecovery(join(volume, 'pgdata.new'));
     await restoreInPlace(volume, noteOf('first'));
     const names = await readdir(join(volume, 'pgdata'));
-    expect(names.toSorted()).to.deep.equal([
-      'PG_VERSION',
-      'pg_tblspc',
-      'pgswarm-restore.conf',
-      'recovery.signal',
-    ]);
-    const text = await readFile(join(volume, 'pgdata', 'pgswarm-restore.conf'), 'utf8');
-    expect(text).to.include("recovery_target_name = 'a'");
+    expect(names.toSorted()).to.deep.equal(['PG_VERSION', 'pg_tblspc', 'recovery.signal']);
+    await writeFile(join(volume, 'pgdata', 'pgswarm-restore.conf'), "archive_mode = 'off'\n");
     await mkdir(join(volume, 'pgdata', 'pg_twophase'));
     await clearRecoveryTarget(join(volume, 'pgdata'));
     expect(await readdir(join(volume, 'pgdata'))).not.to.include('pgswarm-restore.conf');
   });
+
+  for (const [isExact, maxLsn] of [
+    [true, '0/3000060'],
+    [false, null],
+  ] as const) {
+    it(`reads the upper bound ${maxLsn} from a journal of version 0.5.0`, async () => {
+      await begin();
+      const end = { timeline: 1, lsn: '0/3000060' };
+      const note = { ...noteOf('r1'), replay: { expected: { ...end, isExact } } };
+      await writeFile(join(volume, 'restore.json'), JSON.stringify(note));
+      const journal = await RESTORE_JOURNAL.read(volume);
+      expect(journal?.replay?.expected).to.deep.equal({ ...end, maxLsn });
+    });
+  }
 
   it('can be retried immediately after an interruption', async () => {
     for (let changes = 0; ; changes += 1) {

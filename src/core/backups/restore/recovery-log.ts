@@ -19,16 +19,10 @@ export interface RecoveryLog {
    * before commit of transaction 731, …`.
    */
   readonly stop: string | null;
-  readonly isShutDownAtTarget: boolean;
   /** The last segment restored from the archive, or null if there was none. */
   readonly lastRestored: string | null;
   /** The WAL corruption error that stopped replay, or null if the WAL ended normally. */
   readonly damage: string | null;
-  /**
-   * The parameters that are set too low for recovery, mapped to their values on the server that
-   * wrote the WAL.
-   */
-  readonly tooLow: Readonly<Record<string, number>>;
   readonly failure: string | null;
   /**
    * The last line printed by `restore_command`. Any line that is not in PostgreSQL's log format is
@@ -52,10 +46,8 @@ export const EMPTY_RECOVERY_LOG: RecoveryLog = {
   redoDoneLsn: null,
   lastTransactionAt: null,
   stop: null,
-  isShutDownAtTarget: false,
   lastRestored: null,
   damage: null,
-  tooLow: {},
   failure: null,
   restoreCommandOutput: null,
 };
@@ -85,7 +77,6 @@ const LOG_MATCHERS: readonly LogMatcher[] = [
     read: (time) => ({ lastTransactionAt: postgresTimestampToIso(time) }),
   },
   { pattern: /^(recovery stopping .+)$/, read: (stop) => ({ stop }) },
-  { pattern: /^(shutdown at recovery target)$/, read: () => ({ isShutDownAtTarget: true }) },
   {
     pattern: /^restored log file "([^"]+)" from archive$/,
     // Restoring another segment shows that an earlier read error did not end replay, so clear the
@@ -97,7 +88,6 @@ const LOG_MATCHERS: readonly LogMatcher[] = [
         : {},
   },
   { pattern: DAMAGE, read: (_, { message }) => ({ damage: message }) },
-  { pattern: /(insufficient parameter settings)/, read: (_, entry, log) => readTooLow(entry, log) },
 ];
 
 /** Updates the recovery state with one log message. */
@@ -125,14 +115,6 @@ export function postgresTimestampToIso(text: string): string | null {
     /^(\S+) ([\d:]+)(\.\d+)?(?:([+-]\d\d)(:\d\d)?| UTC)$/.exec(text.trim()) ?? [];
   const ms = Date.parse(`${date}T${time}${hours}${minutes}`);
   return Number.isNaN(ms) ? null : new Date(ms).toISOString().replace('.000', fraction);
-}
-
-function readTooLow({ fields }: RecoveryLogEntry, log: RecoveryLog): Partial<RecoveryLog> {
-  const lower =
-    /(\w+) = \d+ is a lower setting than on the primary server, where its value was (\d+)/;
-  const [, name, value] = lower.exec(fields['detail'] ?? '') ?? [];
-  if (name === undefined) return {};
-  return { tooLow: { ...log.tooLow, [name]: Number(value) } };
 }
 
 const formatEntry = ({ message, fields }: RecoveryLogEntry): string =>

@@ -9,16 +9,11 @@ import {
 } from '../archive/wal-files';
 import { filterSegmentsByTimelineHistory } from '../archive/lineage-segments';
 import { type Lsn } from '../../postgres/lsn';
-import {
-  byTimelineThenLsn,
-  comparePositions,
-  type Position,
-  positionAt,
-} from '../../postgres/position';
+import { comparePositions, type Position, positionAt } from '../../postgres/position';
 import { findTimelineHistory, type TimelineHistoryFiles } from '../../postgres/timelines';
 import { formatAcceptDataLossHint } from './later-wal';
 import { describeCorruptWal } from './lost-wal';
-import { postgresTimestampToIso, type RecoveryLog } from './recovery-log';
+import { type RecoveryLog } from './recovery-log';
 import { type ExpectedReplayEnd } from './replay-range';
 import { describeRecoveryTarget } from './target';
 import {
@@ -28,11 +23,9 @@ import {
   type RestoreTarget,
 } from '../../model/types/restore';
 
-/** The server's state after recovery. `failed` means that it has exited and cannot be queried. */
-export type RecoveryEndState = 'paused' | 'promoted' | 'shut down' | 'failed';
-
 export interface RecoveryResult {
-  readonly end: RecoveryEndState;
+  /** A server that has exited cannot be queried. */
+  readonly end: 'promoted' | 'exited';
   readonly restoredTo: RecoveredPosition;
   /** A summary for the user, on success or failure. */
   readonly message: string;
@@ -45,7 +38,7 @@ export interface RecoveryResult {
 
 /** The data collected after recovery has finished, which is used to determine the outcome. */
 export interface RecoveryObservation {
-  readonly end: 'paused' | 'promoted' | 'exited';
+  readonly end: RecoveryResult['end'];
   readonly log: RecoveryLog;
   readonly target: RestoreTarget;
   /**
@@ -53,14 +46,14 @@ export interface RecoveryObservation {
    * queried.
    */
   readonly replayed: RecoveredPosition;
-  readonly expected: ExpectedReplayEnd;
+  readonly expected: ExpectedReplayEnd & { readonly maxLsn: Lsn };
   readonly segmentBytes: number;
   readonly histories?: TimelineHistoryFiles;
   /** Archived segments that were not supplied to recovery because they failed verification. */
   readonly damaged?: SegmentInventory;
 }
 
-/** An observation, and the furthest position that it shows. */
+/** An observation, and the position that it shows. */
 interface Recovery extends RecoveryObservation {
   readonly restoredTo: RecoveredPosition;
 }
@@ -70,53 +63,17 @@ interface Recovery extends RecoveryObservation {
  * unreadable record as the end of the WAL and reports success. The log only explains a failure.
  */
 export function evaluateRecovery(observation: RecoveryObservation): RecoveryResult {
-  const { log, replayed, target, expected } = observation;
-  // The server was given only the WAL of the expected timeline's history.
-  const positions = [replayed.lsn, log.redoDoneLsn, log.progressLsn].flatMap((lsn) =>
-    lsn === null ? [] : [positionAt(expected, lsn)],
-  );
-  const restoredTo = {
-    lsn: positions.toSorted(byTimelineThenLsn).at(-1)?.lsn ?? null,
-    at: log.lastTransactionAt ?? replayed.at,
-    timeline: replayed.timeline,
-  };
-  const end = endOf(observation);
-  const problem = problemOf({ ...observation, restoredTo });
+  const { end, log, replayed, target } = observation;
+  // The log names only the start of a record, which may be the first one that was not replayed.
+  const lsn = end === 'promoted' ? replayed.lsn : (log.redoDoneLsn ?? log.progressLsn);
+  const restoredTo = { ...replayed, lsn, at: log.lastTransactionAt ?? replayed.at };
+  const recovery = { ...observation, restoredTo };
+  const problem =
+    end === 'exited'
+      ? failureOf(recovery)
+      : (detectPrematureEnd(recovery) ?? detectOvershoot(recovery));
   const done = `restored to ${describeRecoveryTarget(target)}${describePosition(restoredTo)}`;
   return { end, restoredTo, message: problem?.message ?? done, problem };
-}
-
-/**
- * Rejects a target time that is earlier than the start time in `backup_label`. PostgreSQL does not
- * detect this case: it stops at the first replayed commit after the target and reports success,
- * even though the backup already contains later commits.
- */
-export function rejectTargetBeforeBackup(
-  target: RestoreTarget,
-  label: string,
-): RecoveryResult | null {
-  const startedAt = postgresTimestampToIso(/^START TIME: (.+)$/m.exec(label)?.[1] ?? '');
-  if (target.point.kind !== 'time' || startedAt === null) return null;
-  if (Date.parse(target.point.time) >= Date.parse(startedAt)) return null;
-  const problem = tooEarly(target);
-  const restoredTo = { lsn: null, at: null, timeline: null };
-  return { end: 'failed', restoredTo, message: problem.message, problem };
-}
-
-function endOf({ end, log }: RecoveryObservation): RecoveryEndState {
-  if (end !== 'exited') return end;
-  return log.isShutDownAtTarget ? 'shut down' : 'failed';
-}
-
-function problemOf(recovery: Recovery): RecoveryProblem | null {
-  const { end, log, target } = recovery;
-  if (end === 'exited') return log.isShutDownAtTarget ? null : failureOf(recovery);
-  // PostgreSQL also pauses recovery if a parameter such as `max_connections` is too low for hot
-  // standby.
-  if (end === 'paused' && log.stop === null) return tooLow(log);
-  // PostgreSQL itself compares the position with these targets.
-  if (target.point.kind === 'lsn' || target.point.kind === 'immediate') return null;
-  return detectPrematureEnd(recovery) ?? detectOvershoot(recovery);
 }
 
 // ── failures ─────────────────────────────────────────────────────────────────────────────────
@@ -171,7 +128,6 @@ const FAILURES: readonly KnownFailure[] = [
         'Use a backup from before the timelines diverged, or choose a different timeline',
     }),
   },
-  { pattern: /insufficient parameter settings/, problem: ({ log }) => tooLow(log) },
 ];
 
 function failureOf(recovery: Recovery): RecoveryProblem {
@@ -185,6 +141,7 @@ const genericFailure = ({ log }: RecoveryObservation): RecoveryProblem => ({
   message: `recovery failed: ${log.failure ?? 'PostgreSQL exited without an error message'}`,
 });
 
+// The server was given only the WAL of the expected timeline's history.
 const bytesBeyond = (expected: Position, lsn: Lsn | null): number =>
   comparePositions(lsn === null ? null : positionAt(expected, lsn), expected, {
     diverged: -Infinity,
@@ -227,8 +184,8 @@ function endedEarly(recovery: Recovery): RecoveryProblem {
 }
 
 function detectOvershoot({ expected, restoredTo: { lsn } }: Recovery): RecoveryProblem | null {
-  if (!expected.isExact || lsn === null || bytesBeyond(expected, lsn) === 0) return null;
-  const message = `replay continued to ${lsn}, but should have ended at ${expected.lsn}. Specify that LSN as an exclusive recovery target`;
+  if (lsn === null || bytesBeyond(positionAt(expected, expected.maxLsn), lsn) <= 0) return null;
+  const message = `replay continued to ${lsn}, but should have ended at ${expected.maxLsn}. Specify that LSN as an exclusive recovery target`;
   return { reason: 'TargetNotReached', message };
 }
 
@@ -319,14 +276,6 @@ const tooEarly = (target: RestoreTarget): RecoveryProblem => ({
     `the recovery target (${describeRecoveryTarget(target)}) is before the end of the backup, so the data ` +
     'would be inconsistent. Use an earlier backup or a later target',
 });
-
-function tooLow({ tooLow: settings }: RecoveryLog): RecoveryProblem {
-  const list = Object.entries(settings).map(([name, value]) => `${name} = ${value}`);
-  return {
-    reason: 'ParameterTooLow',
-    message: `recovery requires these parameters to be at least as high as on the original primary: ${list.join(', ')}`,
-  };
-}
 
 // ── messages ─────────────────────────────────────────────────────────────────────────────────
 

@@ -29,10 +29,13 @@ export interface ReplayRange {
   readonly endLsn: Lsn;
 }
 
-/** The end of the last record that a recovery must replay, as read from the WAL beforehand. */
+/**
+ * The bounds of the end of the last record that a recovery must replay, as read from the WAL beforehand.
+ * They differ if only the starts of that record and of the next one are known.
+ */
 export interface ExpectedReplayEnd extends WalPosition {
-  /** False if replay may continue, for example in WAL that only the backup includes. */
-  readonly isExact: boolean;
+  /** Null if replay may continue to the end of the WAL, including any that only the backup has. */
+  readonly maxLsn: Lsn | null;
 }
 
 export function computeWalReplayRange(

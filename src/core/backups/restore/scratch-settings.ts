@@ -3,48 +3,11 @@
  * default, only the instance manager can connect to this server. The copy's own configuration is
  * ignored, because it refers to the cluster's port, archive and upstream.
  */
-import { buildRecoveryOriginLimit } from '../../postgres/limits';
+import { buildRecoveryOriginLimit, type HotStandbyLimits } from '../../postgres/limits';
 import { renderParameterLines, LOG_LINE_PREFIX, userParameters } from '../../databases/settings';
 import { selectLibraryParameters, WITHOUT_WORKERS } from '../../databases/temporary-settings';
 import { buildRecoveryTargetParameters } from './target';
 import { type RestoreTarget } from '../../model/types/restore';
-
-/**
- * The parameters that must be at least as high on a standby as on the primary, with their
- * pg_controldata labels (see "Hot Standby" in the PostgreSQL manual).
- */
-const MINIMUMS = {
-  max_connections: 'max_connections setting',
-  max_worker_processes: 'max_worker_processes setting',
-  max_wal_senders: 'max_wal_senders setting',
-  max_prepared_transactions: 'max_prepared_xacts setting',
-  max_locks_per_transaction: 'max_locks_per_xact setting',
-} as const;
-
-export type RecoveryParameterLimits = Readonly<Record<string, number>>;
-
-/**
- * Parses the minimum parameter values required for recovery from pg_controldata output, which must
- * be in English.
- */
-export function parseRecoveryParameterLimits(text: string): RecoveryParameterLimits {
-  return Object.fromEntries(
-    Object.entries(MINIMUMS).flatMap(([name, label]) => {
-      const value = new RegExp(`^${label}: +(\\d+)$`, 'm').exec(text)?.[1];
-      return value === undefined ? [] : [[name, Number(value)]];
-    }),
-  );
-}
-
-/** Merges the limits, keeping the highest value of each parameter. */
-export const mergeRecoveryParameterLimits = (
-  minimums: RecoveryParameterLimits,
-  observed: RecoveryParameterLimits,
-): RecoveryParameterLimits =>
-  Object.entries(observed).reduce(
-    (before, [name, value]) => ({ ...before, [name]: Math.max(before[name] ?? 0, value) }),
-    minimums,
-  );
 
 export interface ScratchServerSettings {
   readonly socketDirectory: string;
@@ -52,7 +15,7 @@ export interface ScratchServerSettings {
   readonly majorVersion: number;
   readonly restoreCommand: string;
   readonly target: RestoreTarget;
-  readonly minimums: RecoveryParameterLimits;
+  readonly minimums: HotStandbyLimits;
   readonly isOpen: boolean;
   /** Settings needed to read the data, such as `shared_preload_libraries` for an index type. */
   readonly parameters: Readonly<Record<string, string>>;
@@ -83,9 +46,7 @@ export function renderScratchServerSettings(settings: ScratchServerSettings): st
   const needed = Object.entries(minimums).map(
     ([name, value]) => [name, String(Math.max(value, Number(parameters[name]) || 0))] as const,
   );
-  // At the end of the WAL, PostgreSQL promotes regardless of the action.
-  const isPromoted = target.action === 'promote' || target.point.kind === 'latest';
-  const mayRunJobs = (parameters['shared_preload_libraries'] ?? '') !== '' && isPromoted;
+  const mayRunJobs = (parameters['shared_preload_libraries'] ?? '') !== '';
   return text([
     '# Written by pgswarm for a copy that is thrown away.',
     '',
@@ -96,7 +57,7 @@ export function renderScratchServerSettings(settings: ScratchServerSettings): st
       ...buildRecoveryOriginLimit(settings.majorVersion, parameters),
       ...(keepsData ? PERSISTENT_COPY_SETTINGS : {}),
       ...Object.fromEntries(needed),
-      ...(mayRunJobs ? { ...WITHOUT_WORKERS, hot_standby: 'off' } : {}),
+      ...(mayRunJobs ? WITHOUT_WORKERS : {}),
       ...buildRecoveryTargetParameters(target),
       listen_addresses: isOpen ? '*' : '',
       // Default to read-only transactions, because any writes would be lost when the copy is
@@ -139,13 +100,14 @@ const ISOLATION_SETTINGS: Readonly<Record<string, string>> = {
   allow_in_place_tablespaces: 'on',
   archive_mode: 'off',
   autovacuum: 'off',
-  hot_standby: 'on',
+  // Hot standby would admit clients before the target, and pause replay if a limit is too low.
+  hot_standby: 'off',
   lc_messages: 'C',
   log_destination: 'stderr',
   log_line_prefix: LOG_LINE_PREFIX,
   log_min_messages: 'warning',
   // Log recovery progress every second. Progress cannot be queried, because the server accepts no
-  // connections until it reaches a consistent state.
+  // connections until it is promoted.
   log_startup_progress_interval: '1s',
   log_timezone: 'UTC',
   logging_collector: 'off',

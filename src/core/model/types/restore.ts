@@ -139,7 +139,7 @@ export interface RestoreFeasibility {
 /** The recovery progress of an in-place restore, as reported by the instance manager. */
 export interface RestoreProgress {
   readonly id: string;
-  /** `ended` means that recovery ran out of WAL before reaching the target. */
+  /** `ended` means that recovery did not end at the target. */
   readonly state: 'replaying' | 'reached' | 'ended';
   /** The replay LSN, or null until it is known. */
   readonly lsn: Lsn | null;

@@ -238,7 +238,7 @@ function progressText(found: RestoreAttempt, view: ClusterView): string {
   }
   const remark = progress.remark === undefined ? '' : `; ${progress.remark}`;
   if (progress.state === 'ended') {
-    return `${server.name} replayed all available WAL without reaching ${point}: ${where}${remark}. Choose a different recovery target, or run: ${command} --undo`;
+    return `${server.name} could not be restored to ${point}: replay ended ${where}${remark}. Choose a different recovery target, or run: ${command} --undo`;
   }
   const incomplete = describeIncompleteImport(view.state, progress);
   if (incomplete !== null) {

@@ -1,7 +1,6 @@
 import { expect } from 'chai';
 import {
   evaluateRecovery,
-  rejectTargetBeforeBackup,
   type RecoveryResult,
 } from '../../../../src/core/backups/restore/recovery';
 import {
@@ -45,10 +44,10 @@ const logOf = (lines: readonly string[]): RecoveryLog =>
 interface Row {
   readonly name: string;
   readonly target: RecoveryTargetDocument;
-  readonly end?: 'paused' | 'promoted' | 'exited';
+  readonly end?: RecoveryResult['end'];
   readonly log: readonly string[];
   readonly replayedLsn?: string;
-  readonly isExact?: true;
+  readonly maxLsn?: string;
   readonly expectedLsn?: string;
   readonly is: RecoveryResult['end'];
   readonly reason?: string;
@@ -56,7 +55,7 @@ interface Row {
 }
 
 function conclude(row: Row): RecoveryResult {
-  const { target, end = 'exited', log, replayedLsn, expectedLsn, isExact = false } = row;
+  const { target, end = 'exited', log, replayedLsn, expectedLsn, maxLsn = '0/9000000' } = row;
   const parsed = parseRecoveryTarget(target);
   if (parsed.kind === 'findings') throw new Error(JSON.stringify(parsed.findings));
   return evaluateRecovery({
@@ -64,7 +63,7 @@ function conclude(row: Row): RecoveryResult {
     log: logOf(log),
     target: parsed.target,
     replayed: { lsn: replayedLsn ?? null, at: null, timeline: 1 },
-    expected: { timeline: 1, lsn: expectedLsn ?? '0/3000060', isExact },
+    expected: { timeline: 1, lsn: expectedLsn ?? '0/3000060', maxLsn },
     segmentBytes: SEGMENT_BYTES,
   });
 }
@@ -84,16 +83,15 @@ const CHECKSUM = 'incorrect resource manager data checksum in record at 0/300006
 describe('a finished recovery', () => {
   const rows: readonly Row[] = [
     {
-      name: 'pauses at its target',
+      name: 'is promoted at its target',
       target: { xid: 731, exclusive: true },
-      end: 'paused',
+      end: 'promoted',
       log: [
         ...RESTORED,
         'recovery stopping before commit of transaction 731, time 2026-11-21 17:15:00+00',
-        'pausing at the end of recovery',
       ],
       replayedLsn: '0/3000100',
-      is: 'paused',
+      is: 'promoted',
       says: ['restored to just before transaction 731', '0/3000100'],
     },
     {
@@ -105,18 +103,6 @@ describe('a finished recovery', () => {
       expectedLsn: '0/4000000',
       is: 'promoted',
       says: ['restored to the end of the WAL', '2026-11-21T17:14:59.12345Z'],
-    },
-    {
-      name: 'was shut down at its target',
-      target: { name: 'a', action: 'shutdown' },
-      log: [
-        ...RESTORED,
-        'recovery stopping at restore point "a"',
-        ...DONE,
-        'shutdown at recovery target',
-      ],
-      is: 'shut down',
-      says: ['restored to restore point "a"'],
     },
     {
       name: 'was promoted early because a file is missing',
@@ -146,6 +132,7 @@ describe('a finished recovery', () => {
       target: { latest: true },
       end: 'promoted',
       log: [CHECKSUM, ...RESTORED, ...DONE],
+      replayedLsn: '0/3000100',
       is: 'promoted',
       says: ['restored to the end of the WAL'],
     },
@@ -175,10 +162,36 @@ describe('a finished recovery', () => {
       end: 'promoted',
       log: [],
       replayedLsn: '0/3000068',
-      isExact: true,
+      maxLsn: '0/3000060',
       is: 'promoted',
       reason: 'TargetNotReached',
       says: ['should have ended at 0/3000060'],
+    },
+    ...[{ lsn: '0/3000060' }, { immediate: true }].flatMap((target): Row[] => [
+      {
+        name: `fails if replay ends before ${JSON.stringify(target)}`,
+        ...{ target, end: 'promoted', log: [], replayedLsn: '0/3000028', is: 'promoted' },
+        reason: 'RestoreIncomplete',
+        says: ['should have reached 0/3000060'],
+      },
+      {
+        name: `fails if replay passes ${JSON.stringify(target)}`,
+        ...{ target, end: 'promoted', log: [], replayedLsn: '0/3000100', is: 'promoted' },
+        maxLsn: '0/3000060',
+        reason: 'TargetNotReached',
+        says: ['should have ended at 0/3000060'],
+      },
+    ]),
+    {
+      name: 'stops before a commit that follows a page header',
+      target: { xid: 731, exclusive: true },
+      end: 'promoted',
+      log: [...RESTORED, 'redo done at 0/3002018 system usage: CPU: user: 0.00 s'],
+      replayedLsn: '0/3002000',
+      expectedLsn: '0/3002000',
+      maxLsn: '0/3002000',
+      is: 'promoted',
+      says: ['(LSN 0/3002000)'],
     },
     {
       name: 'treats a partially filled segment as the end of the WAL',
@@ -192,6 +205,7 @@ describe('a finished recovery', () => {
     },
     {
       name: 'recognizes the end-of-WAL message of PostgreSQL 17',
+      replayedLsn: '0/3000100',
       target: { latest: true },
       end: 'promoted',
       log: [
@@ -206,7 +220,7 @@ describe('a finished recovery', () => {
       name: 'ends before the target time',
       target: { time: '2026-11-21T18:00:00Z' },
       log: [...RESTORED, ...DONE, NOT_REACHED],
-      is: 'failed',
+      is: 'exited',
       reason: 'TargetNotReached',
       says: [
         'ended before the recovery target (2026-11-21T18:00:00Z)',
@@ -217,7 +231,7 @@ describe('a finished recovery', () => {
       name: 'does not find the restore point',
       target: { name: 'nowhere' },
       log: [...RESTORED, ...DONE, NOT_REACHED],
-      is: 'failed',
+      is: 'exited',
       reason: 'TargetNotReached',
       says: [
         'ended before the recovery target (restore point "nowhere")',
@@ -228,7 +242,7 @@ describe('a finished recovery', () => {
       name: 'does not find the transaction',
       target: { xid: 900 },
       log: [...RESTORED, ...DONE, NOT_REACHED],
-      is: 'failed',
+      is: 'exited',
       reason: 'TargetNotReached',
       says: ['transaction 900', 'before the backup'],
     },
@@ -237,7 +251,7 @@ describe('a finished recovery', () => {
       target: { lsn: '0/5000000' },
       log: [...RESTORED, ...DONE, NOT_REACHED],
       expectedLsn: '0/6000000',
-      is: 'failed',
+      is: 'exited',
       reason: 'WalMissing',
       says: ['next required file is 000000010000000000000004'],
     },
@@ -246,7 +260,7 @@ describe('a finished recovery', () => {
       target: { lsn: '0/5000000' },
       log: [...RESTORED, CHECKSUM, ...DONE, NOT_REACHED],
       expectedLsn: '0/5000000',
-      is: 'failed',
+      is: 'exited',
       reason: 'WalDamaged',
       says: ['checksum'],
     },
@@ -258,7 +272,7 @@ describe('a finished recovery', () => {
         'recovery stopping after WAL location (LSN) "0/2000040"',
         'FATAL: requested recovery stop point is before consistent recovery point',
       ],
-      is: 'failed',
+      is: 'exited',
       reason: 'TargetTooEarly',
       says: ['earlier backup'],
     },
@@ -266,7 +280,7 @@ describe('a finished recovery', () => {
       name: 'lacks WAL written during the backup',
       target: { immediate: true },
       log: ['redo starts at 0/2000028', 'FATAL: WAL ends before end of online backup'],
-      is: 'failed',
+      is: 'exited',
       reason: 'WalMissing',
       says: ['written during the backup'],
     },
@@ -274,7 +288,7 @@ describe('a finished recovery', () => {
       name: 'lacks the checkpoint record',
       target: { immediate: true },
       log: ['FATAL: could not locate required checkpoint record'],
-      is: 'failed',
+      is: 'exited',
       reason: 'WalMissing',
       says: ['at the start of the backup', 'Recovery replayed no WAL'],
     },
@@ -282,7 +296,7 @@ describe('a finished recovery', () => {
       name: 'lacks the checkpoint record on PostgreSQL 17',
       target: { immediate: true },
       log: ['FATAL: could not locate required checkpoint record at 0/2000060'],
-      is: 'failed',
+      is: 'exited',
       reason: 'WalMissing',
       says: ['at the start of the backup'],
     },
@@ -294,7 +308,7 @@ describe('a finished recovery', () => {
         'command LOG: the peers cannot be asked',
         'FATAL: could not restore file "000000010000000000000004" from archive: child process exited with exit code 126',
       ],
-      is: 'failed',
+      is: 'exited',
       reason: 'ArchiveUnavailable',
       says: ['the peers cannot be asked', 'retry the restore'],
     },
@@ -305,7 +319,7 @@ describe('a finished recovery', () => {
         'redo starts at 0/2000028',
         'FATAL: archive file "000000010000000000000003" has wrong size: 100 instead of 16777216',
       ],
-      is: 'failed',
+      is: 'exited',
       reason: 'WalDamaged',
       says: ['100 instead of 16777216'],
     },
@@ -315,21 +329,9 @@ describe('a finished recovery', () => {
       log: [
         "FATAL: requested timeline 4 is not a child of this server's history| DETAIL: Latest checkpoint is at 0/5000060 on timeline 1, but the server forked off from that timeline at 0/4000000.",
       ],
-      is: 'failed',
+      is: 'exited',
       reason: 'TimelineUnreachable',
       says: ['forked off from that timeline at 0/4000000'],
-    },
-    {
-      name: 'pauses because its settings are too low',
-      target: { latest: true },
-      end: 'paused',
-      log: [
-        ...RESTORED,
-        'WARNING: hot standby is not possible because of insufficient parameter settings| DETAIL: max_connections = 100 is a lower setting than on the primary server, where its value was 200.',
-      ],
-      is: 'paused',
-      reason: 'ParameterTooLow',
-      says: ['max_connections = 200'],
     },
     {
       name: 'does not mistake a rejected client for the cause of failure',
@@ -338,7 +340,7 @@ describe('a finished recovery', () => {
         'client FATAL: the database system is starting up',
         'early FATAL: data directory "x" has invalid permissions',
       ],
-      is: 'failed',
+      is: 'exited',
       reason: 'RecoveryFailed',
       says: ['invalid permissions'],
     },
@@ -346,7 +348,7 @@ describe('a finished recovery', () => {
       name: 'is killed',
       target: { latest: true },
       log: RESTORED,
-      is: 'failed',
+      is: 'exited',
       reason: 'RecoveryFailed',
       says: ['without an error message'],
     },
@@ -359,42 +361,12 @@ describe('a finished recovery', () => {
     });
   }
 
-  for (const { name, target, label, isRefused } of [
-    {
-      name: 'before the backup starts',
-      target: { time: '2026-11-21T17:00:00Z' },
-      label: 'UTC',
-      isRefused: true,
-    },
-    {
-      name: 'at the start of the backup',
-      target: { time: '2026-11-21T17:00:01Z' },
-      label: 'UTC',
-      isRefused: false,
-    },
-    {
-      name: 'if the start time is not in UTC',
-      target: { time: '2026-11-21T16:00:00Z' },
-      label: 'CET',
-      isRefused: false,
-    },
-    { name: 'that is not a time', target: { immediate: true }, label: 'UTC', isRefused: false },
-  ]) {
-    it(`${isRefused ? 'rejects' : 'accepts'} a target ${name}, based on backup_label`, () => {
-      const parsed = parseRecoveryTarget(target);
-      if (parsed.kind === 'findings') throw new Error('not a target');
-      const text = `LABEL: b\nSTART TIME: 2026-11-21 17:00:01 ${label}\n`;
-      const refused = rejectTargetBeforeBackup(parsed.target, text);
-      expect(refused?.problem?.reason).to.equal(isRefused ? 'TargetTooEarly' : undefined);
-    });
-  }
-
   it('determines its position from the log alone', () => {
     const { restoredTo } = conclude({
       name: '',
       target: { latest: true },
       log: ['redo in progress, elapsed time: 1.00 s, current LSN: 0/4500000'],
-      is: 'failed',
+      is: 'exited',
       says: [],
     });
     expect(restoredTo).to.deep.equal({ lsn: '0/4500000', at: null, timeline: 1 });
@@ -414,7 +386,7 @@ describe('recovery that ends before a timeline switch', () => {
         log: logOf(['restored log file "000000020000000000000004" from archive']),
         target: parsed.target,
         replayed: { lsn: '0/4DCD0F8', at: null, timeline: 2 },
-        expected: { timeline: 5, lsn: '0/A000000', isExact: false },
+        expected: { timeline: 5, lsn: '0/A000000', maxLsn: '0/A000000' },
         segmentBytes: SEGMENT_BYTES,
         histories: { 5: [timelineEnd(1, 3.5), timelineEnd(2, 5.1), timelineEnd(3, 8.5)] },
         damaged,
