@@ -63,6 +63,12 @@ const HUNTS: readonly FixedLife[] = [
     'full.1 commit.1 boundary-reconnect.1 commit.2 verify.1',
   ),
   found(
+    'failed-promotion',
+    'a restore ends a promotion whose target cannot start',
+    '2,18,required,none,none',
+    'full.1 commit.1 failed-promotion.1 commit.2 verify.1',
+  ),
+  found(
     'lost-tail',
     'crash recovery would miss a commit that is only off site',
     SINGLE,

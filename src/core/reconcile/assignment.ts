@@ -424,13 +424,20 @@ const taskInRole = (view: ClusterView, server: ServerView): AssignedTask =>
  * Returns a server's task during an in-place restore. Servers other than the one being restored
  * stay stopped, with their data untouched, until the restore is accepted or abandoned.
  */
-function restoreTask({ restore }: ClusterState, server: string): AssignedTask | null {
+function restoreTask(state: ClusterState, server: string): AssignedTask | null {
+  const { restore } = state;
   if (restore?.current == null) return null;
   if (server !== restore.server) {
     return { kind: 'stop', because: `${restore.server} is being restored` };
   }
   const keepsRestoredCopy = restore.decision === null || restore.decision === 'accept';
-  return keepsRestoredCopy ? { kind: 'restored', order: restore.current } : null;
+  if (!keepsRestoredCopy) return null;
+  const { reservedTimeline } = buildTimelineFields(state);
+  return {
+    kind: 'restored',
+    order: restore.current,
+    ...(reservedTimeline && { reservedTimeline }),
+  };
 }
 
 const runsRestoredCopy = (state: ClusterState, server: string): boolean =>

@@ -273,7 +273,7 @@ export class PostmasterRun {
   #handleLogEntry(entry: LogEntry): void {
     this.messages.add(entry);
     if (this.isClientAccessDisabled)
-      this.recoveryLog = applyRecoveryLogEntry(this.recoveryLog, entry);
+      {this.recoveryLog = applyRecoveryLogEntry(this.recoveryLog, entry);}
     this.consistency = trackConsistency(this.consistency, entry);
     if (isStreamingFailureMessage(entry)) this.streamFailures.add(entry.message, performance.now());
     this.#options.onLog(entry);

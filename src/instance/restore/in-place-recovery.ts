@@ -9,8 +9,10 @@ import { EMPTY_RECOVERY_LOG } from '../../core/backups/restore/recovery-log';
 import { OperatingError } from '../../core/base/errors';
 import { RESTORE_CONFIG_FILE } from '../../core/databases/settings';
 import { type RestoreProgress } from '../../core/model/types/restore';
+import { newestTimelineHistory } from '../../core/postgres/timelines';
 import { type ActionContext } from '../action-context';
 import { getAssignedSettings } from '../postgres/configuration';
+import { reserveTimelines } from '../postgres/reserved-timelines';
 import { ensureArchiveOpen, startPostgres } from '../postgres/starting';
 import { dataDirectory } from '../volume/volume';
 import { RECOVERY_QUERY, type RecoveringServer, runRecovery } from './recovery-driver';
@@ -33,6 +35,13 @@ export async function recoverInPlace(context: ActionContext, signal: AbortSignal
   const journal = { ...stored, replay };
   if (stored.replay === null) await RESTORE_JOURNAL.write(dataVolume, journal);
   const wal = { ...replay.wal, histories: (await archive.contents())?.histories ?? {} };
+  const { task } = state.values.assignment ?? {};
+  const reserved = task?.kind === 'restored' ? (task.reservedTimeline ?? 0) : 0;
+  await reserveTimelines(
+    dataDirectory(dataVolume),
+    newestTimelineHistory(wal.histories).timeline,
+    reserved,
+  );
   const source = await archive.recoverySource(
     {
       wal,

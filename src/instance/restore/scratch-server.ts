@@ -15,7 +15,7 @@ import {
 } from '../../adapters/postgres/local-connection';
 import { type Log } from '../../adapters/log';
 import { type HotStandbyLimits } from '../../core/postgres/limits';
-import { along, bytesBehind, positionAt } from '../../core/postgres/position';
+import { bytesBehind, positionAt } from '../../core/postgres/position';
 import { type RecoveryResult } from '../../core/backups/restore/recovery';
 import { type RestoreTarget } from '../../core/model/types/restore';
 import {
@@ -222,7 +222,7 @@ function reportProgress(
   if (lsn === null || redoFromLsn === null) return;
   const seconds = (performance.now() - startedAtMs) / 1000;
   const start = positionAt(expected, redoFromLsn);
-  const bytes = along(start).bytesBetween(start.lsn, lsn);
+  const bytes = bytesBehind(start, positionAt(expected, lsn), { diverged: 0, unknown: 0 });
   const total = bytesBehind(start, expected, { diverged: null, unknown: null });
   const share =
     total === null || total === 0

@@ -135,7 +135,7 @@ export function connectArchives(
     isStarting: () =>
       state.values.assignment?.task.kind === 'primary' &&
       state.values.problem === null &&
-      ['stopped', 'starting'].includes(postgres.report.state),
+      ['stopped', 'starting', 'standby'].includes(postgres.report.state),
     restored: () => state.values.markers.restored,
     recovered: () => state.values.recovered,
     binDirectory: environment.binDirectory,

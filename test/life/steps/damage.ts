@@ -76,6 +76,37 @@ async function makeUnstartable(life: Life, random: Random): Promise<void> {
   await repair(life);
 }
 
+/** The standby fails at the end of its promotion, and neither server can start again. */
+async function failPromotion(life: Life): Promise<void> {
+  const { place, primary, standbys } = life;
+  const [standby] = standbys;
+  if (standby === undefined || standbys.length > 1) return;
+  if (!(await untilClaimed(life, await mark(life), listCopies(life)))) return;
+  // This commit is usually only in pg_wal.
+  await untilEverywhere(life, await mark(life));
+  await place.sessions.close();
+  for (const server of [primary, standby]) {
+    rmdirSync(join(dataVolume(life, server), 'pgdata', NEEDED_DIRECTORY));
+  }
+  const wal = join(dataVolume(life, standby), 'pgdata/pg_wal');
+  await chmod(wal, 0o500);
+  const restart = await place.swarm.takeDown(primary);
+  await life.until('a promotion', (status) => status.primary === standby);
+  restart();
+  await life.until(
+    'a fallback that fails too',
+    (status) =>
+      status.primary === primary &&
+      JSON.stringify(status).includes(`run: pgswarm restore ${CLUSTER} --latest`) &&
+      place
+        .reportsSince(0)
+        .some(({ server, problem }) => server === primary && problem?.reason === 'StartFailed'),
+  );
+  await chmod(wal, 0o700);
+  await restoreLatest(life);
+  await life.type('reclone', CLUSTER, standby, '--replace-data', '--yes');
+}
+
 function removeFiles(volume: string, pattern: RegExp): void {
   for (const name of readdirSync(volume, { recursive: true, encoding: 'utf8' })) {
     if (pattern.test(name)) rmSync(join(volume, name));
@@ -377,6 +408,7 @@ const unlessDamaged: Verb['weight'] = (model) =>
   model.isDamaged === true ? 0 : ordinarily(2)(model);
 
 export const DAMAGING: Readonly<Record<string, Verb>> = {
+  'failed-promotion': { weight: () => 0, act: failPromotion },
   unstartable: { weight: ordinarily(4), act: makeUnstartable },
   repair: {
     weight: ({ unstartable, restored }) => (unstartable !== undefined && restored === null ? 2 : 0),

@@ -13,20 +13,21 @@ import {
   isPrimaryNodeDown,
 } from './primary-failure';
 import { evaluateFailoverCandidates } from './candidates';
-import { describeUnusableData } from './unusable-data';
+import { describeUnusableData, isUnableToStart } from './unusable-data';
 
 /**
  * Returns a sentence to append to a message if no reporting server has usable data, and otherwise an empty string.
- * An in-place restore is no alternative then, because it needs a primary that reports and is not being promoted.
+ * An in-place restore is no alternative then, because it needs a primary that reports, and no other restore
+ * that has been accepted.
  */
 export function describeLastResort(view: ClusterView): string {
   const { state, primary, servers } = view;
   if (usesSharedStorage(view)) return '';
-  if (primary?.report != null && state.change?.phase !== 'promoting') return '';
+  if (primary?.report != null && state.change?.kind !== 'restore') return '';
   const isUnusable = (server: ServerView): boolean =>
-    describeUnusableData(server) !== null ||
-    hasNoDataDirectory(server.volume) ||
-    (server === primary && server.report?.problem != null);
+    server === primary
+      ? isUnableToStart(server)
+      : describeUnusableData(server) !== null || hasNoDataDirectory(server.volume);
   const reporting = servers.filter(({ report }) => report !== null);
   // A leader that is cut off cannot hear the servers on other nodes, although they may be healthy.
   if (view.situation.observation.isCutOff === true && reporting.length < servers.length) return '';
@@ -52,11 +53,18 @@ export function describeForcedPromotion(view: ClusterView): string {
     return `. No other server has usable data. If ${name} does not recover, run: pgswarm restore ${spec.cluster} --latest`;
   }
   const command = `pgswarm promote ${spec.cluster} SERVER --accept-data-loss`;
+  const needsRestore =
+    primary?.report != null &&
+    !usesSharedStorage(view) &&
+    servers.every((each) => each.report === null || isUnableToStart(each));
+  const restore = needsRestore
+    ? `. If no server can start, run: pgswarm restore ${spec.cluster} --latest`
+    : '';
   // An operator that reaches a standby which this one does not hear may not reach the primary.
   return primary?.report == null ||
     servers.every((each) => each === primary || each.report === null)
-    ? `. If ${name} does not return, make sure that it is down, then run: ${command} --primary-is-dead`
-    : `. If ${name} does not recover, run: ${command}`;
+    ? `. If ${name} does not return, make sure that it is down, then run: ${command} --primary-is-dead${restore}`
+    : `. If ${name} does not recover, run: ${command}${restore}`;
 }
 
 /** Includes `--accept-data-loss` only if no server could be promoted without it. */

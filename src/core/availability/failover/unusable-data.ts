@@ -4,6 +4,7 @@
  */
 import { type Report } from '../../model/protocol';
 import { type ServerView } from '../../model/situation';
+import { hasNoDataDirectory } from '../../swarm/servers/lost-volume';
 
 const INCONSISTENCIES: Readonly<Record<NonNullable<Report['inconsistency']>, string>> = {
   'rewind-interrupted': 'an interrupted rewind left its data directory unusable',
@@ -18,4 +19,13 @@ export function describeUnusableData({ report }: ServerView): string | null {
   return strayLsn !== undefined && postgres.state === 'stopped' && postgres.standbySignal
     ? `it replayed WAL that its primary never wrote, starting at ${strayLsn}, and cannot be started`
     : null;
+}
+
+/** Whether the server reports that PostgreSQL is not running, and has failed to start or has no data to start from. */
+export function isUnableToStart(server: ServerView): boolean {
+  const { report, volume } = server;
+  if (report?.postgres.state !== 'stopped' && report?.postgres.state !== 'unknown') return false;
+  return (
+    report.problem !== null || hasNoDataDirectory(volume) || describeUnusableData(server) !== null
+  );
 }

@@ -49,7 +49,7 @@ const findRoleChange: Finder = ({ cluster, change }) => {
         phase === 'electing'
           ? `It cannot be cancelled, and ends when a standby is promoted or ${from} returns or is restored.`
           : phase === 'promoting'
-            ? `If it does not end, choose another primary with: pgswarm promote ${cluster} SERVER`
+            ? `If it does not end, choose another primary with: pgswarm promote ${cluster} SERVER. If no server can start, run: pgswarm restore ${cluster} --latest`
             : MUST_FINISH,
     },
   ];

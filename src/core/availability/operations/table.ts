@@ -43,6 +43,7 @@ const INTERRUPTS = wait('the request would interrupt it');
 const NEEDS_SERVERS = wait('the request needs servers that keep running');
 const ROLES_CHANGING = refuse('the primary is being changed');
 const UNLESS_STUCK = wait('a forced request replaces a promotion that does not end');
+const IF_UNSTARTABLE = cancel('the new primary cannot start; otherwise, the restore waits for it');
 const ONLY_ONE = queued(refuse('only one can run at a time'));
 const MUST_MATCH_SOURCE = refuse('the data must match the source until the cutover');
 const DATA_CHANGING = refuse('the data directories are being replaced');
@@ -168,9 +169,9 @@ export const CONFLICTS: Readonly<Record<RequestKind, Row>> = {
     failover: except(
       wait('the restore begins only if no standby can be promoted'),
       PROMOTING,
-      ROLES_CHANGING,
+      IF_UNSTARTABLE,
     ),
-    switchover: queued(ROLES_CHANGING),
+    switchover: except(queued(ROLES_CHANGING), PROMOTING, IF_UNSTARTABLE),
     ...cells(ENDS_WORK, 'backup', 'load', 'fileLoad'),
     ...cells(MUST_MATCH_SOURCE, 'import', 'cutover'),
     upgrade: DATA_CHANGING,

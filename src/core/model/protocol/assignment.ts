@@ -224,7 +224,12 @@ export type AssignedTask =
    * Restore a backup into a separate directory, replay WAL up to the recovery target, and run
    * PostgreSQL on the result, isolated from clients. Keep the original data directory.
    */
-  | { readonly kind: 'restored'; readonly order: InPlaceRestoreRequest }
+  | {
+      readonly kind: 'restored';
+      readonly order: InPlaceRestoreRequest;
+      /** As for a primary. It is set if the restore has replaced an unfinished promotion. */
+      readonly reservedTimeline?: number;
+    }
   /**
    * Keep PostgreSQL stopped because another server owns the data on shared storage. Remove this
    * server's copy of the data directory if it is outdated.

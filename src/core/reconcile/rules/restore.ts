@@ -1,6 +1,7 @@
 /** Rules for an in-place restore. Its phases are described in `core/model/types/restore.ts`. */
 import { initialLeaseContract } from '../../availability/failover/contract';
 import { describeLastResort } from '../../availability/failover/forced-promotion';
+import { isUnableToStart } from '../../availability/failover/unusable-data';
 import { hasNoDataDirectory } from '../../swarm/servers/lost-volume';
 import { describeRecoveryTarget } from '../../backups/restore/target';
 import {
@@ -99,10 +100,12 @@ export const restoreRules: readonly Rule[] = [
   rule<RestoreAttempt & { feasibility: RestoreFeasibility }>({
     id: 'restore-begin',
     about:
-      'Once the recovery target is known to be reachable, stops PostgreSQL on all servers and starts recovery on a copy of the data.',
+      'Once the recovery target is known to be reachable, stops PostgreSQL on all servers and starts recovery on a copy of the data. This ends a promotion whose target cannot start.',
     when: (view) => {
       const found = findFeasibility(view);
       if (found?.feasibility.isPossible !== true) return null;
+      // Ending a promotion keeps its primary and its term, so the former primary still cannot write.
+      if (view.state.change?.phase === 'promoting' && !isUnableToStart(found.server)) return null;
       return findOperationBlocker(view, 'restore') === null ? found : null;
     },
     because: ({ feasibility }) => feasibility.words,
@@ -116,7 +119,10 @@ export const restoreRules: readonly Rule[] = [
     id: 'restore-look',
     about:
       'A server is checking whether the requested recovery target can be reached from its archive.',
-    when: (view) => findAttempt(view, 'wanted'),
+    when: (view) =>
+      view.state.change?.phase === 'promoting' && findFeasibility(view) !== null
+        ? null
+        : findAttempt(view, 'wanted'),
     because: ({ server, order }, view) =>
       server.report === null
         ? `${describeUnresponsiveServer(server, view)}. An in-place restore runs on the primary${describeLastResort(view)}`

@@ -4,7 +4,8 @@
  * The rules decide when an event occurs, and the machine decides which phase follows.
  *
  * Only the old primary may accept writes until `promoting` is recorded, and only the new one
- * afterwards. No event leads back from there, so an unfinished promotion is replaced by a failover.
+ * afterwards. No event leads back from there, so an unfinished promotion is replaced by a failover,
+ * or is cancelled by a restore on its target.
  */
 import { setup, transition } from 'xstate';
 import { type RoleChange, type RoleChangePhase } from '../../model/state';
