@@ -105,7 +105,8 @@ export async function installPackages(packages: readonly string[]): Promise<void
     if (refreshed.code !== 0) note('could not refresh the package lists; using the cached lists');
     const known: string[] = [];
     for (const name of packages) {
-      if ((await attempt(['apt-cache', 'show', name])).code === 0) known.push(name);
+      // The exit status is also 0 for a name that other packages merely mention.
+      if ((await attempt(['apt-cache', 'show', name])).stdout !== '') known.push(name);
     }
     await run(['apt-get', 'install', '-y', '--no-install-recommends', ...known], { env });
   });

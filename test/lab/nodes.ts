@@ -122,6 +122,8 @@ export async function buildPrivilegeOptions(daemon: Docker): Promise<string[]> {
       '--security-opt',
       `${each}=unconfined`,
     ]),
+    // SELinux would confine the nested daemon, and deny access to the mounted repository.
+    ...['--security-opt', 'label=disable'],
     ...['--device-cgroup-rule', 'a *:* rwm'],
     ...cgroups,
   ];
