@@ -9,6 +9,7 @@ import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { errorMessage, OperatingError } from '../../core/base/errors';
 import { type SwarmStep } from '../../core/model/steps';
+import { isMissingImageError } from '../../core/swarm/services/image-name';
 import { type Docker } from './docker';
 import { deleteIfPresent } from './local-volumes';
 import { type TaskResponse } from './responses';
@@ -20,8 +21,6 @@ const PROGRAM = '/opt/pgswarm/dist/adapters/swarm/volume-job.js';
 const SOCKET = '/var/run/docker.sock';
 const JOB_TIMEOUT_MS = 60_000;
 const POLL_INTERVAL_MS = 300;
-/** Docker's task error when the node does not have the image and cannot pull it. */
-const IMAGE_MISSING = 'No such image';
 
 export async function removeVolumes(
   docker: Docker,
@@ -38,7 +37,7 @@ export async function removeVolumes(
       return;
     } catch (error) {
       const isLast = index === step.images.length - 1;
-      if (isLast || !errorMessage(error).includes(IMAGE_MISSING)) throw error;
+      if (isLast || !isMissingImageError(errorMessage(error))) throw error;
     } finally {
       await deleteIfPresent(docker, `/services/${name}`);
     }
@@ -83,8 +82,9 @@ async function waitForJob(docker: Docker, service: string, step: RemoveVolumes):
     if (state === 'complete') return;
     if (state === 'failed' || state === 'rejected') {
       const detail = task?.Status.Err ?? state;
-      const advice =
-        'The volumes may be in use by another container, for example if a new cluster was created from them';
+      const advice = isMissingImageError(detail)
+        ? 'Copy the image to that node with pgswarm image load'
+        : 'The volumes may be in use by another container, for example if a new cluster was created from them';
       throw failure(
         step,
         `the cleanup job on the server's node failed: ${detail}. ${advice}. If the volumes are no longer needed, remove them manually`,

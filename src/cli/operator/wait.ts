@@ -1,6 +1,10 @@
 /** Waits for a rollout of the operator service and shows its progress. */
 import { errorMessage, OperatingError } from '../../core/base/errors';
-import { isLocalImage, dockerLoginCommand } from '../../core/swarm/services/image-name';
+import {
+  isLocalImage,
+  isMissingImageError,
+  dockerLoginCommand,
+} from '../../core/swarm/services/image-name';
 import {
   findUnresolvedTaskError,
   getRolloutProgress,
@@ -129,7 +133,7 @@ function rolloutStuckError(taskError: string, wait: RolloutWaitOptions): Operati
 }
 
 function remedyFor(taskError: string, { image }: RolloutWaitOptions): string {
-  if (/no such image/i.test(taskError)) {
+  if (isMissingImageError(taskError)) {
     const login = isLocalImage(image)
       ? ''
       : ` If the registry is private, log in first: ${dockerLoginCommand(image)}`;

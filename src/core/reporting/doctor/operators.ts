@@ -1,6 +1,7 @@
 /** Checks that operators run on the expected nodes and that nodes have the required images. */
 import {
   isLocalImage,
+  isMissingImageError,
   dockerLoginCommand,
   stripImageDigest,
 } from '../../swarm/services/image-name';
@@ -111,14 +112,11 @@ function notRunning(
     code: 'OperatorsMissing',
     what: `No operator is running on ${joinWithAnd(missing.map(({ hostname }) => hostname))}.`,
     why: `Swarm reports: ${reasons.join('; ')}.`,
-    remedy: reasons.some(isImageError)
+    remedy: reasons.some(isMissingImageError)
       ? missingImageHint(service.image)
       : `For details, run \`docker service ps --no-trunc ${OPERATOR_SERVICE}\` and \`docker service logs ${OPERATOR_SERVICE}\`.`,
   };
 }
-
-const isImageError = (text: string): boolean =>
-  /no such image|pull access denied|manifest (?:for|unknown)/i.test(text);
 
 function missingImageHint(image: string): string {
   const load = `\`pgswarm image load ${stripImageDigest(image)}\``;
@@ -172,7 +170,7 @@ export function checkServerStartup({
             code: 'ServerNotStarted',
             what: `The container for ${service.name} is not running on ${hostname}: ${problem.text}.`,
             why: 'Swarm will keep trying to start the container.',
-            remedy: isImageError(problem.text)
+            remedy: isMissingImageError(problem.text)
               ? missingImageHint(service.image)
               : `For details, run \`docker service ps --no-trunc ${service.name}\`.`,
           },

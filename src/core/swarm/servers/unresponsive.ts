@@ -3,7 +3,12 @@
  * fix.
  */
 import { readServiceImage } from '../services/image';
-import { isLocalImage, dockerLoginCommand, stripImageDigest } from '../services/image-name';
+import {
+  isLocalImage,
+  isMissingImageError,
+  dockerLoginCommand,
+  stripImageDigest,
+} from '../services/image-name';
 import {
   hasReportGracePeriodElapsed,
   type ServerView,
@@ -47,11 +52,9 @@ function describeLostLink(server: ServerView, view: ClusterView): string {
 export const describePausedNode = (hostname: string): string =>
   `${hostname} is paused, so it cannot start a new container. Run: docker node update --availability active ${hostname}`;
 
-const IMAGE_MISSING = /no such image|not found: manifest|pull access denied/i;
-
 /** Whether the server's node lacks the image and failed to pull it. */
 export const isImageMissing = ({ taskError }: ServerView): boolean =>
-  IMAGE_MISSING.test(taskError ?? '');
+  isMissingImageError(taskError ?? '');
 
 /**
  * Suggests how to fix a missing image. The hint also covers authentication, because Docker reports
@@ -69,7 +72,6 @@ const missingImageHint = ({ service, nodeName }: ServerView): string =>
 
 /** Hints for common Docker errors. */
 const ADVICE: readonly (readonly [RegExp, (server: ServerView) => string])[] = [
-  [IMAGE_MISSING, missingImageHint],
   [
     /address already in use|port is already allocated|host-mode port already in use/i,
     (s) =>
@@ -86,6 +88,7 @@ const ADVICE: readonly (readonly [RegExp, (server: ServerView) => string])[] = [
 
 function adviceFor(server: ServerView): string {
   const error = server.taskError ?? '';
+  if (isMissingImageError(error)) return `${error} (${missingImageHint(server)})`;
   const advice = ADVICE.find(([pattern]) => pattern.test(error));
   return advice === undefined ? error : `${error} (${advice[1](server)})`;
 }

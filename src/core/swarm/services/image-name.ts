@@ -76,3 +76,17 @@ export function dockerLoginCommand(image: string): string {
   const registry = imageRegistry(image);
   return registry === 'docker.io' ? 'docker login' : `docker login ${registry}`;
 }
+
+/**
+ * Before Docker 29.7, a task without its image fails with "No such image". Later releases report the
+ * error of the pull, whose text depends on the image store and the registry.
+ */
+const MISSING_IMAGE_ERRORS = [
+  /no such image|pull access denied|failed to resolve reference|error from registry/i,
+  /manifest (?:for|unknown)|not found: manifest|https?:\/\/\S+\/v2\//i,
+  /authentication required|requested access to|toomanyrequests/i,
+];
+
+/** Whether a task's error says that its node lacks the image and could not pull it. */
+export const isMissingImageError = (error: string): boolean =>
+  MISSING_IMAGE_ERRORS.some((pattern) => pattern.test(error));
