@@ -26,5 +26,6 @@ spec:
     # This role has read-only access to all data.
     - { name: reports, access: reader }
   databases:
-    - { name: web, owner: web, extensions: [pgcrypto] }
+    # The default image has these extensions.
+    - { name: web, owner: web, extensions: [pgcrypto, vector] }
     - { name: billing, owner: billing }

@@ -3,7 +3,7 @@
 # program.Dockerfile is appended to this file.
 ARG BASE
 # Older Debian and Ubuntu releases ship an outdated Node. This build needs only their C library.
-FROM node:22-slim AS node
+FROM node:24-slim AS node
 
 FROM ${BASE}
 USER root

@@ -1,5 +1,5 @@
 # Installs PostgreSQL and the tools that pgswarm needs on Debian, and Node if the base image lacks
-# it. program.Dockerfile is appended to this file.
+# it. latest.Dockerfile and program.Dockerfile are appended to this file.
 ARG BASE=debian:trixie-slim
 FROM ${BASE}
 
@@ -40,16 +40,3 @@ RUN export DEBIAN_FRONTEND=noninteractive \
  && apt-get clean \
  && rm -rf /var/lib/apt/lists/* /var/cache/debconf/*-old /var/cache/ldconfig/* /var/log/*.log \
       /usr/share/node_modules/corepack /etc/postgresql/*
-
-# Debian's PgBouncer can lack security fixes, so PGDG's is preferred. The repository is removed again,
-# so that it does not change where derived images get their other packages.
-RUN export DEBIAN_FRONTEND=noninteractive \
- && if ! grep -rqs apt.postgresql.org /etc/apt/sources.list /etc/apt/sources.list.d; then \
-      /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y; \
-      { ls /var/lib/apt/lists/*postgresql.org*Packages* > /dev/null 2>&1 \
-        && apt-get install -y --no-install-recommends pgbouncer; } \
-      || echo "warning: PGDG is unavailable, and the distribution's PgBouncer may lack security fixes."; \
-      apt-get clean; \
-      rm -rf /etc/apt/sources.list.d/pgdg.* /var/lib/apt/lists/*; \
-    fi \
- && pgbouncer --version

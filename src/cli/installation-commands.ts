@@ -36,7 +36,7 @@ const createImageCommand = (run: ActionFactory): Command =>
     .option('--from <IMAGE>', 'build: base image that provides PostgreSQL and extensions')
     .option(
       '--extensions <NAMES>',
-      'build: comma-separated extensions to install, such as pgvector,postgis',
+      'build: comma-separated extensions to install, such as postgis,pgaudit',
       collectNameList,
     )
     .option('--cache', 'build: reuse the base image and packages of an earlier build')

@@ -10,14 +10,14 @@ import { Deployment, ROOT } from './deployment';
 const CLUSTER = 'orders';
 const IMAGE = 'pgswarm:dev-extensions';
 const PAIR = readFileSync(join(ROOT, 'examples/pair.yaml'), 'utf8');
-const PARAMETERS = `cron.use_background_workers: on\n      timescaledb.telemetry_level: 'off'\n      max_worker_processes: 16`;
+const PARAMETERS = "timescaledb.telemetry_level: 'off'";
 
 const clusterFile = (
   timescale: string,
 ): string => `${PAIR.replace('max_connections: 100', PARAMETERS)}
   image: ${IMAGE}
   databases:
-    - { name: app, extensions: [vector, postgis, ${timescale}] }
+    - { name: app, extensions: [pgvector, postgis, ${timescale}] }
     - { name: jobs, extensions: [pg_cron] }
 `;
 
@@ -75,14 +75,14 @@ describe('extensions on a real Swarm', function () {
 
   before(async () => {
     deployment = await Deployment.open();
-    const extensions = ['pg_cron', 'pgvector', 'postgis', 'timescaledb'];
+    const extensions = ['postgis', 'timescaledb'];
     const options = { tag: IMAGE, extensions, program: join(ROOT, 'dist') };
     await deployment.lab.load(await buildProductImage(deployment.lab.hostDocker, options));
     await apply('timescaledb');
     await deployment.sql(CLUSTER, SCHEMA);
     await sql(
       'jobs',
-      `create table ticks (at timestamptz);
+      `set session authorization app; create table ticks (at timestamptz);
       select cron.schedule('tick', '2 seconds', 'insert into ticks values (now())')`,
     );
   });
@@ -125,7 +125,7 @@ describe('extensions on a real Swarm', function () {
     const applyCopy = async (replacesOriginal: boolean): Promise<unknown> => {
       const file = `{ apiVersion: pgswarm.dev/v1, kind: PostgresCluster, metadata: { name: copy }, spec: {
   image: '${IMAGE}', primary: pg1, servers: [{ name: pg1, node: { hostname: n1 }, port: 5442 }],
-  postgres: { version: 17, parameters: { cron.use_background_workers: 'on', max_worker_processes: 16 } },
+  postgres: { version: 17 },
   databases: [{ name: app, extensions: [timescaledb] }, { name: jobs, extensions: [pg_cron] }],
   bootstrap: { replacesOriginal: ${replacesOriginal}, restore: { from: ${CLUSTER}, server: pg1, target: { latest: true } } } } }`;
       return await deployment.mustPgswarm(

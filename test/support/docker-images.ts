@@ -30,7 +30,7 @@ export class DockerImages {
   /** The images that are available in registries. */
   registry: Record<string, Image> = {
     'debian:trixie-slim': image('debian'),
-    'node:22-slim': image('node'),
+    'node:24-slim': image('node'),
   };
   architecture = 'amd64';
   isManager = true;

@@ -15,6 +15,8 @@ import { listLeftoverRoles, type DeclaringCluster } from '../../core/databases/d
 import { type MissingDatabase } from '../../core/postgres/types';
 import { errorMessage } from '../../core/base/errors';
 import { LOGIN_DISABLED_MARKER } from '../../core/databases/logins';
+import { findDeclaringDatabase } from '../../core/databases/preloading';
+import { GRANT_CRON_SQL } from '../../core/databases/schedulers';
 import { DISABLE_TIMESCALEDB_SQL } from '../../core/databases/timescaledb';
 import { type DatabaseSpec, type RoleSpec } from '../../core/model/spec/spec';
 import {
@@ -180,6 +182,7 @@ async function ensureExtensions(
         }
         await changes.withConnection(connection).runEach(statements);
       }
+      if (findDeclaringDatabase([database], 'pg_cron')) await queryRows(connection, GRANT_CRON_SQL);
     });
   } catch (error) {
     changes.problems.push(`could not connect to database ${database.name}: ${errorMessage(error)}`);

@@ -28,9 +28,10 @@ export async function showDockerProgress(
   let layers = NO_LAYERS;
   let outputLines: readonly string[] = [];
   for await (const message of messages) {
-    if (message.error !== undefined) {
+    const error = message.errorDetail?.message ?? message.error;
+    if (error !== undefined) {
       for (const line of outputLines) ports.output.note(`  ${line.trimEnd()}`);
-      const why = describeFailure(message.error, step, outputLines);
+      const why = describeFailure(error, step, outputLines);
       throw createCommandError('DockerFailed', `Could not ${attempt}: ${why}`);
     }
     const next = parseBuildStep(message);

@@ -10,6 +10,7 @@ import {
 } from '../postgres/limits';
 import { type ClusterSnapshot } from '../model/situation';
 import { type PostgresSpec } from '../model/spec/spec';
+import { withCronDefaults } from './schedulers';
 import { userParameters } from './settings';
 
 /**
@@ -70,21 +71,21 @@ function isLowered(name: string, before: Settings, after: Settings): boolean {
 }
 
 const lower = ({ version, parameters }: Settings): Parameters =>
-  userParameters({ parameters: { ...changedDefaultLimits(version), ...parameters } });
+  withCronDefaults({ ...changedDefaultLimits(version), ...userParameters({ parameters }) });
 
 /** Simulates the reports that servers will send after receiving the new parameters. */
 export function simulateParameterChange(
   situation: ClusterSnapshot,
-  before: Parameters,
+  parameters: Parameters,
 ): ClusterSnapshot {
   const { record, observation } = situation;
-  const { parameters: after, version } = record.spec.postgres;
+  const { version } = record.spec.postgres;
+  const [before, after] = [lower({ version, parameters }), lower(record.spec.postgres)];
   const changed = [...new Set([...Object.keys(before), ...Object.keys(after)])]
     .filter((name) => before[name] !== after[name])
-    .map((name) => name.toLowerCase())
     .filter((name) => parameterRequiresRestart(name, version));
   const lowered = changed.filter((name) =>
-    isLowered(name, { version, parameters: before }, record.spec.postgres),
+    isLowered(name, { version, parameters }, record.spec.postgres),
   );
   const reports = mapValues(observation.reports, (received) => {
     const { postgres } = received.report;

@@ -2,19 +2,18 @@
 import { type DatabaseSpec } from '../model/spec/spec';
 
 type Parameters = Readonly<Record<string, string>>;
+type Databases = readonly Pick<DatabaseSpec, 'name' | 'extensions'>[] | undefined;
 
 /** Each of these extensions has a library of the same name. */
 const PRELOADED = ['timescaledb', 'pg_cron', 'pg_squeeze', 'pg_stat_statements', 'pgaudit'];
 const LIBRARIES = 'shared_preload_libraries';
 const CRON_DATABASE = 'cron.database_name';
 
-export function withPreloadedExtensions(
-  parameters: Parameters,
-  databases: readonly Pick<DatabaseSpec, 'name' | 'extensions'>[] = [],
-): Parameters {
-  const findDatabase = (extension: string): string | undefined =>
-    databases.find(({ extensions }) => extensions.some((each) => each.split('=')[0] === extension))
-      ?.name;
+export const findDeclaringDatabase = (databases: Databases, name: string): string | undefined =>
+  databases?.find(({ extensions }) => extensions.some((each) => each.split('=')[0] === name))?.name;
+
+export function withPreloadedExtensions(parameters: Parameters, databases?: Databases): Parameters {
+  const findDatabase = (name: string): string | undefined => findDeclaringDatabase(databases, name);
   const findKey = (name: string): string | undefined =>
     Object.keys(parameters).find((each) => each.toLowerCase() === name);
   const key = findKey(LIBRARIES) ?? LIBRARIES;

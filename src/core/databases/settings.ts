@@ -8,6 +8,7 @@
  * requires.
  */
 import { isWalLevelLogical } from './logical-slots';
+import { withCronDefaults } from './schedulers';
 import {
   HOT_STANDBY_LIMIT_NAMES,
   findInsufficientStandbyLimits,
@@ -255,7 +256,7 @@ export function renderSettings(
   machine: ServerEnvironment,
   primary: HotStandbyLimits = {},
 ): string {
-  const user = userParameters(settings);
+  const user = withCronDefaults(userParameters(settings));
   const held = getRequiredStandbyLimits(settings, machine, primary);
   return joinConfigLines([
     GENERATED_FILE_HEADER,
@@ -285,7 +286,7 @@ export const getRequiredStandbyLimits = (
   primary: HotStandbyLimits,
 ): HotStandbyLimits =>
   findInsufficientStandbyLimits(
-    { ...defaultParameters(machine), ...userParameters(settings) },
+    { ...defaultParameters(machine), ...withCronDefaults(userParameters(settings)) },
     primary,
   );
 

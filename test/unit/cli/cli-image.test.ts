@@ -226,13 +226,19 @@ describe('pgswarm image', () => {
       expect(lastBuild().replaceAll('+', ' ')).to.include(
         '"PG_PREVIOUS_MAJOR":"17","PREVIOUS_PACKAGES":"postgresql-17 postgresql-17-pgvector"',
       );
-      expect(docker.context['Dockerfile']).to.match(/\$\{PREVIOUS_PACKAGES}[^]*USER postgres/);
+      expect(docker.context['Dockerfile']).to.match(
+        /\$\{PREVIOUS_PACKAGES}[^]*PG_PREVIOUS_MAJOR[^]*-pgvector[^]*USER postgres/,
+      );
     });
 
     it('explains that an extension has no package', async () => {
       docker.says = [
         { stream: 'E: Unable to locate package postgresql-17-vectr\n' },
-        { error: "The command '/bin/sh -c apt-get' returned a non-zero code: 100" },
+        {
+          errorDetail: {
+            message: "The command '/bin/sh -c apt-get' returned a non-zero code: 100",
+          },
+        },
       ];
       const error = await failureOf(build({ extensions: ['vectr'] }));
       expect(error.message).to.include('no package for this extension');

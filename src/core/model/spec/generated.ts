@@ -147,7 +147,7 @@ export interface PostgresCluster {
        */
       owner?: string;
       /**
-       * Extensions to create in the database, as `NAME` or `NAME=VERSION`. They must be available in the image. If a version is given, the extension is updated to that version.
+       * Extensions to create in the database, as `NAME` or `NAME=VERSION`. They must be available in the image. The default image has PostgreSQL's own extensions, `pg_cron` and `vector`, which can also be written as `pgvector`. If a version is given, the extension is updated to that version.
        *
        * @maxItems 100
        *

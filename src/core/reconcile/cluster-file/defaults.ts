@@ -201,7 +201,8 @@ function declaredObjects(
       ...DEFAULTS.databases,
       owner,
       ...database,
-      extensions: [...extensions],
+      // The project and its package are called pgvector, but the extension is not.
+      extensions: extensions.map((each) => each.replace(/^pgvector(?==|$)/, 'vector')),
       ...(settings && { settings: parametersAsText(settings) }),
     })),
   });

@@ -22,7 +22,7 @@ export type ImageBuildConfig = {
 export const DEFAULT_BASE_IMAGE = 'node:24-trixie-slim';
 
 /** The image from which image.Dockerfile copies Node.js. */
-export const NODE_IMAGE = 'node:22-slim';
+export const NODE_IMAGE = 'node:24-slim';
 
 /** The base image if the default is unavailable. The build then installs Debian's Node.js. */
 export const FALLBACK_BASE_IMAGE = 'debian:trixie-slim';
@@ -39,6 +39,7 @@ export const listDockerfileFragments = ({
   `${kind}.Dockerfile`,
   ...(extensions.length === 0 ? [] : ['extensions.Dockerfile']),
   ...(upgradeFrom === undefined ? [] : ['upgrade.Dockerfile']),
+  ...(kind === 'packages' ? ['latest.Dockerfile'] : []),
   'program.Dockerfile',
 ];
 

@@ -8,7 +8,9 @@ export interface DockerProgressMessage {
   /** The layer ID. */
   readonly id?: string;
   readonly progressDetail?: { readonly current?: number; readonly total?: number } | null;
+  /** Deprecated since API 1.48, in favor of `errorDetail`. */
   readonly error?: string;
+  readonly errorDetail?: { readonly message?: string };
 }
 
 /** The transfer progress of each layer, in bytes. */
@@ -18,7 +20,7 @@ export type LayerProgress = ReadonlyMap<string, { readonly done: number; readonl
 const STEP = /^Step (\d+)\/(\d+) : (.*)/;
 const STEP_WIDTH = 60;
 /** The messages of the Dockerfiles that users should see even if the build succeeds. */
-const NOTICE = /^(?:A test upgrade from .* succeeded\.|warning: PGDG .*)/m;
+const NOTICE = /^(?:A test upgrade from .* succeeded\.|warning: (?:PGDG|there is no package) .*)/m;
 
 export function parseBuildStep({ stream = '' }: DockerProgressMessage): string | null {
   const notice = NOTICE.exec(stream)?.[0];

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { applySpecDefaults } from '../../../../src/core/reconcile/cluster-file/defaults';
+import { withCronDefaults } from '../../../../src/core/databases/schedulers';
 import { document } from '../../../support/documents';
 
 describe('preloading', () => {
@@ -23,6 +24,26 @@ describe('preloading', () => {
       shared_preload_libraries: 'timescaledb,pg_cron',
       'cron.database_name': 'shop',
     });
+  });
+
+  it('accepts pgvector as the name of the extension vector', () => {
+    const { spec, ...file } = document();
+    const databases = [{ name: 'shop', extensions: ['pgvector', 'pgvector=0.8.0', 'pgvectors'] }];
+    const [shop] = applySpecDefaults({ ...file, spec: { ...spec, databases } }).databases!;
+    expect(shop!.extensions).to.eql(['vector', 'vector=0.8.0', 'pgvectors']);
+  });
+
+  it("runs pg_cron's jobs in background workers, unless the file configures that", () => {
+    const cron = { shared_preload_libraries: 'pg_cron' };
+    const defaults = { 'cron.use_background_workers': 'on', max_worker_processes: '16' };
+    expect(withCronDefaults({})).to.eql({});
+    expect(withCronDefaults(cron)).to.eql({ ...cron, ...defaults });
+    for (const own of [
+      { 'cron.host': '/run/pgswarm' },
+      { 'cron.use_background_workers': 'off', max_worker_processes: '4' },
+    ]) {
+      expect(withCronDefaults({ ...cron, ...own })).to.eql({ ...cron, ...own });
+    }
   });
 
   it("keeps the user's libraries and spelling", () => {
