@@ -37,6 +37,7 @@ import {
 import { buildDesiredSwarmObjects } from '../swarm/services/desired';
 import { buildDesiredEndpoints } from '../swarm/services/endpoints';
 import { getRecordedImage } from '../swarm/services/image';
+import { interpretRefusals } from '../swarm/services/image-refusals';
 import { resolveJoinedNetworks } from '../swarm/services/joined-networks';
 import { nodeAddresses, resolveNode } from '../model/node-selection';
 import { findProxySubnet } from '../swarm/services/proxy-network';
@@ -64,9 +65,8 @@ export function buildClusterView(situation: ClusterSnapshot, state: ClusterState
     ? resolveReplication(record.spec, state, observed?.nodes)
     : active.replication;
   const spec = { ...withPostgresVersion(withActiveRetention(active, state), version), replication };
-  const servers = spec.servers.map((server) => serverView(situation, state, server, swarm));
   let desired: DesiredSwarmState | null | undefined;
-  return {
+  const viewOf = (servers: readonly ServerView[]): ClusterView => ({
     situation,
     spec,
     generation: record.generation,
@@ -79,7 +79,9 @@ export function buildClusterView(situation: ClusterSnapshot, state: ClusterState
     servers,
     primary: servers.find((server) => server.name === state.primary) ?? null,
     nowMs,
-  };
+  });
+  const raw = viewOf(spec.servers.map((server) => serverView(situation, state, server, swarm)));
+  return viewOf(raw.servers.map((each) => ({ ...each, report: interpretRefusals(each, raw) })));
 }
 
 function desiredFor(

@@ -10,7 +10,10 @@ export interface Bounds {
   readonly nodes: readonly string[];
   readonly counts: readonly number[];
   readonly variesFailover: boolean;
+  readonly variesImage?: boolean;
 }
+
+export const hasImageEdits = (seed: number): boolean => seed % 1000 >= 750 && seed % 1000 < 850;
 
 export const SMALL: Bounds = {
   names: ['pg1', 'pg2', 'pg3', 'pg4', 'pg5', 'pg6'],
@@ -54,6 +57,19 @@ const SECTIONS: Readonly<Record<string, readonly unknown[]>> = {
   endpoint: [null, null, { port: 6432 }, { port: 6433, readOnlyPort: 6434 }],
 };
 
+const preloading = (library: string): unknown => ({
+  version: 17,
+  parameters: { shared_preload_libraries: library },
+});
+
+/** A simulated image has the library that its name ends with. */
+const IMAGES: readonly Readonly<Record<string, unknown>>[] = [
+  { image: null, postgres: { version: 17 } },
+  { image: 'pgswarm:pgaudit', postgres: { version: 17 } },
+  { image: 'pgswarm:pgaudit', postgres: preloading('pgaudit') },
+  { image: 'pgswarm:pg_squeeze', postgres: preloading('pg_squeeze') },
+];
+
 export interface ClusterFile {
   readonly servers: readonly ServerEntry[];
   readonly primary: string;
@@ -78,6 +94,7 @@ export function generateFile(
       ]),
     );
     if (bounds.variesFailover) sections['failover'] = generateFailover(random, servers);
+    if (bounds.variesImage === true) Object.assign(sections, random.pick(IMAGES));
     const document = {
       apiVersion: 'pgswarm.dev/v1',
       kind: 'PostgresCluster',

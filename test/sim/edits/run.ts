@@ -11,7 +11,7 @@ import { observeDecisions } from '../probe';
 import { checkersOf, install, type Outcome, type Violation } from '../run';
 import { World, type Tracer } from '../world/world';
 import { countNecessarySwitchovers, findDifference, isFailoverOwed } from './expectations';
-import { generateFile, LARGE, SMALL, type ClusterFile } from './files';
+import { generateFile, hasImageEdits, LARGE, SMALL, type ClusterFile } from './files';
 import { EditObserver, listPlannedWork, SWITCHOVER } from './observer';
 import { createUnreplicatedData, hasUnreplicatedData, UnreplicatedData } from './unreplicated';
 
@@ -31,7 +31,7 @@ export async function runEditSeed(seed: number, trace: Tracer | null): Promise<O
   install();
   Error.stackTraceLimit = trace === null ? 0 : 20;
   const random = new Random(seed).fork('edits');
-  const bounds = isLargeSeed(seed) ? LARGE : SMALL;
+  const bounds = { ...(isLargeSeed(seed) ? LARGE : SMALL), variesImage: hasImageEdits(seed) };
   const first = generateFile(random, null, bounds);
   const keepsPrimary = hasUnreplicatedData(seed) && random.chance(0.85);
   const edit = (before: ClusterFile): ClusterFile => {

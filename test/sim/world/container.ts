@@ -40,6 +40,7 @@ export interface Volume {
 export interface ContainerOptions {
   readonly cluster: string;
   readonly taskId: string;
+  readonly image: string;
   readonly bootId: string;
   readonly volume: Volume;
   readonly isStorageShared: boolean;
@@ -205,6 +206,7 @@ export class Container {
       world,
       random,
       cluster,
+      image: this.#options.image,
       volume,
       model,
       postgres,

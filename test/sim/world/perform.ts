@@ -27,6 +27,7 @@ export interface Performer {
   readonly world: PostgresWorld;
   readonly random: Random;
   readonly cluster: string;
+  readonly image: string;
   readonly model: Postgres;
   readonly postgres: SimLocalPostgres;
   readonly state: LocalState;
@@ -142,6 +143,8 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
     await takes(performer, 5, 20);
     const settings = performer.state.values.assignment?.settings ?? null;
     const { data } = performer.model;
+    const refusal = findRefusal(performer, settings?.parameters);
+    if (refusal !== null) throw refusal;
     if (settings !== null && data !== null) data.parameters = settings.parameters;
     await performer.postgres.reload();
     // The real instance manager reports the settings only together with `pending_restart`.
@@ -239,11 +242,22 @@ async function start(performer: Performer, _: unknown, signal: AbortSignal): Pro
   const syncApplied = task === undefined ? null : renderSynchronousStandbyNames(sync);
   state.beginRun({ syncApplied, synchronizedSlots: state.run.values.synchronizedSlots });
   state.recordRestart();
-  if (assignment !== null && model.data !== null) {
-    model.data.parameters = assignment.settings.parameters;
-  }
+  // If the assigned settings are refused, PostgreSQL starts with the previous ones.
+  const isAccepted =
+    assignment !== null && findRefusal(performer, assignment.settings.parameters) === null;
+  if (isAccepted && model.data !== null) model.data.parameters = assignment.settings.parameters;
+  const refusal = findRefusal(performer, model.data?.parameters);
+  if (refusal !== null) throw refusal;
   await postgres.start(signal);
-  if (assignment !== null) state.run.set({ settingsApplied: assignment.settings });
+  if (isAccepted) state.run.set({ settingsApplied: assignment.settings });
+}
+
+/** A simulated image has the library that its name ends with. */
+function findRefusal({ image }: Performer, parameters: Data['parameters']): Error | null {
+  const library = parameters?.['shared_preload_libraries'];
+  return library === undefined || image.endsWith(library)
+    ? null
+    : new OperatingError('refused', 'ParameterRefused', `could not access file "${library}"`);
 }
 
 /** Mirrors how `instance/perform` starts a standby. */

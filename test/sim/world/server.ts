@@ -140,6 +140,7 @@ export class SimServer {
     this.#container = new Container({
       cluster: world.cluster,
       taskId,
+      image: String(service.spec.TaskTemplate.ContainerSpec['Image']),
       bootId: world.newId('boot'),
       volume: this.volume,
       isStorageShared: world.spec.sharedStorage !== undefined,

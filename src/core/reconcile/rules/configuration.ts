@@ -3,6 +3,7 @@
  * themselves. Changes that need a restart or a new container are applied to one server at a time,
  * and the rollout stops if a server fails to start with them.
  */
+import { serviceName } from '../../base/names';
 import { nonEmpty } from '../../base/objects';
 import { type ServerProblem } from '../../model/protocol';
 import {
@@ -33,7 +34,8 @@ import { findInPlaceReason } from '../../availability/restarts/unreplicated';
 import { isSwitchoverDeclared } from '../../availability/membership/succession';
 import { isFailing } from '../../availability/membership/readiness';
 import { isReplicatingAsConfigured } from '../../availability/replication/following';
-import { hasImageCheckFailed } from '../../swarm/services/image-checks';
+import { hasWantedImage } from '../../swarm/services/collation-change';
+import { hasImageCheckFailed, isAwaitingImage } from '../../swarm/services/image-checks';
 import { findServerStartObstacle } from '../../swarm/services/start-obstacle';
 import { type Reason } from '../../base/reasons';
 import { type FailedCondition } from '../../model/condition-result';
@@ -181,17 +183,15 @@ function whyNotInPlace(view: ClusterView, { server, primary }: RolloutStart): st
 
 /**
  * Whether the server has received the current settings. Until it has, the operator cannot tell
- * whether it needs a restart.
+ * whether it needs a restart. A server with the old image needs one anyway, and may be unable to apply them.
  */
-function hasCurrentSettings(
-  { generation }: ClusterView,
-  { report, asPrimary, asStandby }: ServerView,
-): boolean {
-  const appliedGeneration = report?.settings?.generation;
+function hasCurrentSettings(view: ClusterView, server: ServerView): boolean {
+  const appliedGeneration = server.report?.settings?.generation;
   return (
     appliedGeneration === undefined ||
-    appliedGeneration === generation ||
-    (asPrimary ?? asStandby) === null
+    appliedGeneration === view.generation ||
+    (server.asPrimary ?? server.asStandby) === null ||
+    !hasWantedImage(server, view)
   );
 }
 
@@ -223,7 +223,9 @@ function updateOfPrimary(view: ClusterView): Update | null {
 }
 
 const whyNoUpdateYet = (view: ClusterView, { name }: Update): string | null =>
-  rolloutDelayReason(view, { server: name, primary: primaryRestartStrategy(view) });
+  isAwaitingImage(view, serviceName(view.spec.cluster, name))
+    ? 'the new image has not passed its check'
+    : rolloutDelayReason(view, { server: name, primary: primaryRestartStrategy(view) });
 
 const mayUpdate = (view: ClusterView, update: Update): boolean =>
   view.spec.update.primary === 'automatic' && whyNoUpdateYet(view, update) === null;
@@ -358,7 +360,8 @@ export const configurationRules: readonly Rule[] = [
     because: (update, view) => {
       const isSupervised = view.spec.update.primary === 'supervised';
       const why = isSupervised ? manualRestartHint(view) : whyNoUpdateYet(view, update);
-      return `the service for ${update.name} needs an update: ${update.paths.join(', ')}; ${why ?? ''}`;
+      const isRefused = view.primary?.lastReport?.problem?.reason === 'ParameterRefused';
+      return `the service for ${update.name} needs an update${isRefused ? ', and keeps its previous settings until then' : ''}: ${update.paths.join(', ')}; ${why ?? ''}`;
     },
     condition: notApplied('UpdatePending'),
   }),

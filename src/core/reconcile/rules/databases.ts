@@ -18,6 +18,8 @@ import { hasDefaultDatabase } from '../../databases/adopted-database';
 import { isValidInitialDatabase, isValidInitialOwner } from '../cluster-file/checks';
 import { rule, type Rule } from './rule';
 import { formatNameList } from '../../postgres/contents';
+import { pendingRestartParameters } from '../../availability/restarts/pending';
+import { describeMissingExtension, mayHaveOldImage } from '../../swarm/services/image-refusals';
 import { type Reason } from '../../base/reasons';
 
 interface Difference {
@@ -33,18 +35,22 @@ const isResultRequired = (
   (roles ?? databases) !== undefined ||
   (declared !== undefined && (bootstrap !== undefined || declared.problem !== null));
 
-function findDifference({ spec, primary }: ClusterView): Difference | null {
-  const report = primary?.report ?? null;
-  if (report === null || report.postgres.state !== 'primary') return null;
+function findDifference(view: ClusterView): Difference | null {
+  const { spec, primary } = view;
+  if (primary?.report?.postgres.state !== 'primary') return null;
+  const { name, report } = primary;
   if (!isResultRequired(spec, report)) return null;
-  const name = primary?.name ?? '';
   const { isDone = false, problem = null } = report.declared ?? {};
   if (!isDone) {
     return { reason: 'BeingMade', sentence: `${name} is reconciling roles and databases` };
   }
-  return problem === null
-    ? null
-    : { reason: 'StatementRefused', sentence: `reconciliation failed on ${name}: ${problem}` };
+  if (problem === null) return null;
+  // An extension may need the new image, or a library that the restart loads.
+  if (mayHaveOldImage(primary, view) || pendingRestartParameters(primary).length > 0) {
+    return { reason: 'BeingMade', sentence: `${name} will retry after its restart: ${problem}` };
+  }
+  const cause = describeMissingExtension(problem, spec) ?? problem;
+  return { reason: 'StatementRefused', sentence: `reconciliation failed on ${name}: ${cause}` };
 }
 
 function findLogicalDifference({ spec, state, primary }: ClusterView): Difference | null {

@@ -16,13 +16,11 @@ import {
   isCollationLibrary,
 } from '../../swarm/services/collation-change';
 import { describeMissingFile, findMissingFile } from '../../swarm/services/image-requirements';
+import { describeImageFix } from '../../swarm/services/image-refusals';
 import { type ClusterView } from '../../model/situation';
 import { type DesiredService } from '../../model/steps';
 import { isSettingsCheckFor, listSettingsChecks } from '../../swarm/services/settings-checks';
 import { nonEmpty } from '../../base/objects';
-
-const describeImageFix = ({ spec }: ClusterView): string =>
-  `Set spec.image to an image that has it${spec.image === null ? `, or install the operators with one and run: pgswarm upgrade ${spec.cluster}` : ''}`;
 
 function describeUnsuitableImage(view: ClusterView): string | null {
   for (const needed of listNeededImages(view)) {
@@ -30,7 +28,7 @@ function describeUnsuitableImage(view: ClusterView): string | null {
     const missing = check?.isRunning === false ? describeMissingFile(check) : null;
     if (check === undefined || missing === null) continue;
     const isCollation = isCollationLibrary(findMissingFile(check) ?? '');
-    return `no server is restarted, because the image ${needed.image} on ${needed.hostname} lacks ${missing}. ${isCollation ? describeCollationChoice(view) : describeImageFix(view)}`;
+    return `no server is restarted, because the image ${needed.image} on ${needed.hostname} lacks ${missing}. ${isCollation ? describeCollationChoice(view) : describeImageFix(view.spec)}`;
   }
   return null;
 }

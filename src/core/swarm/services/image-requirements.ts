@@ -26,6 +26,14 @@ function toPatterns(library: string, { databases = [] }: Spec): readonly string[
   return declared.length === 0 ? [library] : declared.map((each) => each.replace('=', '-'));
 }
 
+/** The scripts that install a version, or update from or to it, have that version in their names. */
+function listExtensionFiles({ databases = [], postgres }: Spec): readonly string[] {
+  if ('extension_control_path' in userParameters(postgres)) return [];
+  return [...new Set(databases.flatMap(({ extensions }) => extensions))]
+    .map((each) => (each.includes('=') ? `${each.replace('=', '--*')}*.sql` : `${each}.control`))
+    .map((file) => `/usr/share/postgresql/${postgres.version}/extension/${file}`);
+}
+
 /** The paths are shell patterns. */
 export function listRequiredFiles(view: ClusterView): readonly string[] {
   const { spec, servers } = view;
@@ -37,13 +45,11 @@ export function listRequiredFiles(view: ClusterView): readonly string[] {
     .filter(({ report, spec: { delayed } }) => report !== null && delayed === undefined)
     .flatMap(({ report }) => report?.contents?.libraries ?? [])
     .flatMap((name) => toPatterns(name, spec));
-  const libraries = [...new Set([...preloaded, ...used])]
-    .toSorted()
-    .map((name) => `lib/${name}.so`);
+  const home = `${PROGRAMS}/${spec.postgres.version}`;
+  const libraries = [...new Set([...preloaded, ...used])].map((name) => `${home}/lib/${name}.so`);
   const collations = listRequiredCollationLibraries(view);
-  return ['bin/postgres', ...libraries]
+  return [`${home}/bin/postgres`, ...listExtensionFiles(spec), ...libraries.toSorted()]
     .slice(0, LAST_STATUS - FIRST_STATUS + 1 - collations.length)
-    .map((path) => `${PROGRAMS}/${spec.postgres.version}/${path}`)
     .concat(collations);
 }
 
@@ -70,8 +76,12 @@ export function describeMissingFile(check: CheckResult): string | null {
   const file = findMissingFile(check);
   if (file === null) return null;
   if (isCollationLibrary(file)) return `${file}, the collation library that sorted the indexes`;
-  const [version, kind, name] = file.split('/').slice(-3);
+  const [version, kind, name = ''] = file.split('/').slice(-3);
+  if (kind === 'extension') {
+    const extension = name.replace('--*', '=').replace(/\.control$|\*\.sql$/, '');
+    return `the extension ${extension} for PostgreSQL ${version}, which spec.databases declares`;
+  }
   return kind === 'bin'
     ? `PostgreSQL ${version}, the version of the cluster's data`
-    : `the library ${name} for PostgreSQL ${version}, which an extension or shared_preload_libraries needs`;
+    : `the library ${name} for PostgreSQL ${version}, which shared_preload_libraries or an installed extension needs. An extension that is removed from the file stays installed until you run DROP EXTENSION`;
 }
