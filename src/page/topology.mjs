@@ -116,7 +116,7 @@ function renderServer(server, { isPrimary, lease, nowMs }) {
  * @param {boolean} isPrimary
  */
 function renderServerHeader(server, isPrimary) {
-  const { name, role, state } = server;
+  const { name, role, state, nodeOutage } = server;
   const isHealthy = state === 'running' || isReplicating(server);
   const tone = isHealthy ? 'good' : state === 'unknown' ? 'bad' : 'warn';
   return h(
@@ -125,7 +125,12 @@ function renderServerHeader(server, isPrimary) {
     renderIcon(isPrimary ? 'primary' : 'standby'),
     h('h3', {}, name),
     h('span', { class: 'role' }, isPrimary ? 'primary' : (role ?? 'no role')),
-    h('span', { class: `state ${tone}` }, renderIcon(tone), state),
+    h(
+      'span',
+      { class: `state ${tone}` },
+      renderIcon(tone),
+      nodeOutage ? `node ${nodeOutage}` : state,
+    ),
   );
 }
 

@@ -3,7 +3,10 @@
  * doing.
  */
 import { hasAutomaticFailover, PAIR_CAVEAT } from '../../core/availability/failover/two-managers';
-import { evaluateFailoverCandidates } from '../../core/availability/failover/candidates';
+import {
+  describeUnavailableFailover,
+  explainCandidates,
+} from '../../core/availability/failover/readiness';
 import { decide } from '../../core/reconcile/decide';
 import { formatDuration } from '../../core/base/quantities';
 import { describeStep } from '../../core/model/steps';
@@ -41,20 +44,17 @@ export function printExplanation(loaded: LoadedCluster, output: CliOutput): void
 }
 
 function buildExplanation({ situation, view, status, operatorError }: LoadedCluster) {
-  const { eligible: fit, rejected } = evaluateFailoverCandidates(view);
+  const candidates = explainCandidates(view, describeUnavailableFailover(view));
   const { rule, because, steps, findings } = decide(situation);
   return {
     cluster: status.cluster,
     primary: status.primary,
     switchover: status.servers.map(({ name, eligible, because }) => ({ name, eligible, because })),
-    failover: [
-      ...fit.map(({ server, receivedLsn, priority }) => ({
-        name: server.name,
-        eligible: true,
-        because: `received WAL up to ${receivedLsn}, priority ${priority}`,
-      })),
-      ...rejected.map(({ server, because }) => ({ name: server, eligible: false, because })),
-    ],
+    failover: candidates.map(({ server, isFit, because }) => ({
+      name: server,
+      eligible: isFit,
+      because,
+    })),
     lease: status.lease,
     decision: { rule, because, steps: steps.map(describeStep) },
     findings: findings.map((finding) => ({ rule: finding.rule, because: finding.because })),
@@ -67,19 +67,14 @@ function failoverLines(loaded: LoadedCluster, { paint }: CliOutput): readonly st
   const { view } = loaded;
   const { state } = view;
   if (state.primary === null || view.servers.length < 2) return [];
-  const { eligible, rejected } = evaluateFailoverCandidates(view);
+  const candidates = explainCandidates(view, describeUnavailableFailover(view));
   return [
     '',
     paint('strong', wrapText(`Eligible for failover if ${state.primary} fails:`, 0)),
-    ...eligible.map(({ server, receivedLsn, priority }, index) =>
-      formatEligibility(
-        server.name,
-        true,
-        `${index === 0 ? 'best candidate' : `ranked after ${eligible[index - 1]?.server.name ?? ''}`}: received WAL up to ${receivedLsn}, priority ${priority}`,
-        paint,
-      ),
-    ),
-    ...rejected.map(({ server, because }) => formatEligibility(server, false, because, paint)),
+    ...candidates.map(({ server, isFit, because }, index) => {
+      const rank = index === 0 ? 'best candidate' : `ranked after ${candidates[index - 1]?.server}`;
+      return formatEligibility(server, isFit, isFit ? `${rank}: ${because}` : because, paint);
+    }),
     ...leaseLines(loaded).map((line) => wrapText(line, 2)),
   ];
 }

@@ -337,13 +337,16 @@ function serverTable({ servers }: ClusterStatus, paint: TextStyler): string {
     server.name,
     server.role ?? '-',
     server.node ?? '-',
-    paint(stateTone(server), server.removed === true ? `${server.state}, leaving` : server.state),
+    paint(stateTone(server), stateText(server)),
     String(server.timeline ?? '-'),
     server.lagBytes === null ? '-' : formatByteCount(server.lagBytes),
     server.address ?? '-',
   ]);
   return formatTable(head, rows, STATE_COLUMN);
 }
+
+const stateText = ({ state, nodeOutage, removed }: ServerStatus): string =>
+  `${nodeOutage === undefined ? state : `node ${nodeOutage}`}${removed ? ', leaving' : ''}`;
 
 function stateTone(server: ServerStatus): TextStyle {
   if (isUp(server)) return 'good';

@@ -1,11 +1,7 @@
 /** Formats the result of `pgswarm simulate`. */
 import { type ClusterView } from '../../core/model/situation';
 import { describeManagerQuorum } from '../../core/swarm/services/managers';
-import {
-  type CandidateEligibility,
-  type FailureOutcome,
-  type FailurePrediction,
-} from '../../core/reporting/what-if/what-if';
+import { type FailureOutcome, type FailurePrediction } from '../../core/reporting/what-if/what-if';
 import { type CliPorts } from '../ports';
 import { formatRuleIdSuffix } from '../verbose';
 import { formatRoundedSeconds } from './expectations-text';
@@ -85,9 +81,10 @@ export function formatEligibility(
 
 function candidateLines({ candidates }: FailurePrediction, paint: TextStyler): readonly string[] {
   if (candidates.length === 0) return [];
-  const row = ({ server, isFit, because }: CandidateEligibility): string =>
-    formatEligibility(server, isFit, because, paint);
-  return ['', paint('strong', 'Eligible for failover:'), ...candidates.map(row)];
+  const rows = candidates.map((each) =>
+    formatEligibility(each.server, each.isFit, each.because, paint),
+  );
+  return ['', paint('strong', 'Eligible for failover:'), ...rows];
 }
 
 function facts(

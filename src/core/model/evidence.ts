@@ -4,7 +4,7 @@
  * keeps reporting that worker's last measurement.
  */
 import { type Report } from './protocol';
-import { type ServerView, type ClusterView } from './situation';
+import { describeSilence, type ServerView, type ClusterView } from './situation';
 import { formatDuration } from '../base/quantities';
 import {
   createInactiveResult,
@@ -134,7 +134,7 @@ export const checkServers = (
   pickWorstResult(
     servers.map((server) =>
       server.report === null
-        ? createUnknownResult(SERVER_UNAVAILABLE_REASON, `${server.name} is not reporting`)
+        ? createUnknownResult(SERVER_UNAVAILABLE_REASON, describeSilence(server))
         : check(server.report, server),
     ),
   );

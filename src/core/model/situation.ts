@@ -76,6 +76,7 @@ export interface ServerView {
   readonly nodeId: string | null;
   readonly nodeName: string | null;
   readonly nodeProblem: string | null;
+  readonly nodeOutage: NodeOutage | null;
   /**
    * The latest report if it is fresh. Null means that the state is unknown, not that the server is
    * stopped.
@@ -93,6 +94,19 @@ export interface ServerView {
   /** Docker's error message if Swarm cannot run the task. */
   readonly taskError: string | null;
 }
+
+/** Why a node runs no containers. Swarm declares an unreachable node down after about 30 seconds. */
+export type NodeOutage = 'down' | 'drained' | 'unreachable';
+
+export function getNodeOutage(node: ObservedNode | undefined): NodeOutage | null {
+  if (node?.state === 'down') return 'down';
+  if (node?.availability === 'drain') return 'drained';
+  return node === undefined || node.state === 'ready' ? null : 'unreachable';
+}
+
+/** Describes a server that has no recent report. */
+export const describeSilence = ({ name, nodeName, nodeOutage }: ServerView): string =>
+  `${name} is not responding${nodeOutage === null ? '' : ` because node ${nodeName ?? ''} is ${nodeOutage}`}`;
 
 /** How long a new operator leader waits for reports before it considers a server unresponsive. */
 export const INITIAL_REPORT_GRACE_MS = 4_000;

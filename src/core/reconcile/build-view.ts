@@ -18,6 +18,7 @@ import {
 } from '../availability/replication/default-durability';
 import { withActiveRetention } from '../backups/retention/active-policy';
 import {
+  getNodeOutage,
   type ClusterSnapshot,
   type ClusterView,
   type DesiredSwarmState,
@@ -150,11 +151,18 @@ function serverView(
     ...reportFields(situation, spec.name),
     ...serviceFields(serviceName(declared.cluster, spec.name), swarm),
   };
-  if (swarm === null) return { ...server, nodeId: null, nodeName: null, nodeProblem: null };
+  if (swarm === null) {
+    return { ...server, nodeId: null, nodeName: null, nodeProblem: null, nodeOutage: null };
+  }
   const dataNode = declared.sharedStorage === undefined ? findDataNode(server, state, swarm) : null;
-  const { nodeId, nodeProblem } = chooseNode(server, dataNode, swarm);
-  const nodeName = swarm.nodes.find(({ id }) => id === nodeId)?.hostname ?? null;
-  return { ...server, nodeId, nodeName, nodeProblem };
+  const choice = chooseNode(server, dataNode, swarm);
+  const node = swarm.nodes.find(({ id }) => id === choice.nodeId);
+  return {
+    ...server,
+    ...choice,
+    nodeName: node?.hostname ?? null,
+    nodeOutage: getNodeOutage(node),
+  };
 }
 
 function reportFields(

@@ -70,11 +70,11 @@ export function buildClusterSummary(name: string, status: ClusterStatus | null):
     name,
     phase: status.phase,
     primary: status.primary,
-    servers: status.servers.map(({ name, node, role, state, streaming, late, lagBytes }) => ({
+    servers: status.servers.map(({ name, node, role, streaming, late, lagBytes, ...rest }) => ({
       name,
       node,
       role,
-      state,
+      state: rest.nodeOutage === undefined ? rest.state : `node ${rest.nodeOutage}`,
       streaming,
       late,
       lagBytes,

@@ -37,7 +37,7 @@ import {
   usesSharedStorage,
   findSharedStorageTakeoverBlocker,
 } from '../swarm/storage/shared-storage';
-import { type ServerView, type ClusterView } from '../model/situation';
+import { type NodeOutage, type ServerView, type ClusterView } from '../model/situation';
 import { type SpecSource, type AppliedGitRevision } from '../model/spec/spec';
 import {
   type LastRoleChange,
@@ -226,6 +226,8 @@ export interface ServerStatus {
   readonly role: 'primary' | 'standby' | null;
   /** The server's state for display, such as `running`, `streaming`, `stopped` or `unknown`. */
   readonly state: string;
+  /** Present if the state is `unknown` because of the server's node. */
+  readonly nodeOutage?: NodeOutage;
   /** Whether the server has sent a report recently. */
   readonly known: boolean;
   /** Whether the standby is streaming, as confirmed by its upstream. */
@@ -432,6 +434,7 @@ function serverStatus(view: ClusterView, server: ServerView): ServerStatus {
     address: addressOf(view, server),
     role: isIdleOnSharedStorage(server, view) ? 'standby' : roleOf(server),
     state: diskFaultState(server) ?? stateOf(view, server),
+    ...(server.report === null && server.nodeOutage ? { nodeOutage: server.nodeOutage } : {}),
     known: server.report !== null,
     streaming: isReceivingWal(server, view),
     ...(follows === null ? {} : { follows }),

@@ -173,8 +173,8 @@ function isAwaitingNewContainer(view: ClusterView): boolean {
   return mayBeReplaced && nowMs - (lastSeenMs ?? leadingSinceMs) < NEW_CONTAINER_PATIENCE_MS;
 }
 
-export const isPrimaryNodeDown = ({ swarm, primary }: ClusterView): boolean =>
-  swarm?.nodes.some(({ id, state }) => id === primary?.nodeId && state === 'down') === true;
+export const isPrimaryNodeDown = ({ primary }: ClusterView): boolean =>
+  primary?.nodeOutage === 'down';
 
 /**
  * Lists the peers that the failover is still waiting for, or returns null if there are none. These

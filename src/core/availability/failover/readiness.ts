@@ -21,6 +21,28 @@ export function describeUnavailableFailover(view: ClusterView): string | null {
     : `${view.state.primary ?? ''} would not be replaced if its node failed (${obstacle}).`;
 }
 
+export interface CandidateEligibility {
+  readonly server: string;
+  readonly isFit: boolean;
+  readonly because: string;
+}
+
+/** Lists the standbys, best first. None is eligible if `obstacle` prevents every failover. */
+export function explainCandidates(
+  view: ClusterView,
+  obstacle: string | null,
+): readonly CandidateEligibility[] {
+  const { eligible, rejected } = evaluateFailoverCandidates(view);
+  return [
+    ...eligible.map(({ server, receivedLsn, priority }) => ({
+      server: server.name,
+      isFit: obstacle === null,
+      because: obstacle ?? `received WAL up to ${receivedLsn}, priority ${priority}`,
+    })),
+    ...rejected.map(({ server, because }) => ({ server, isFit: false, because })),
+  ];
+}
+
 /** Ignores the Swarm's managers, which waiting does not change. */
 export const findTemporaryFailoverObstacle = (view: ClusterView): string | null =>
   isFailoverExpected(view) ? findClusterObstacle(view) : null;

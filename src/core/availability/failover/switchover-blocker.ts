@@ -16,7 +16,7 @@ import {
   findSharedStorageTakeoverBlocker,
   buildSlowCopyWarning,
 } from '../../swarm/storage/shared-storage';
-import { type ServerView, type ClusterView } from '../../model/situation';
+import { describeSilence, type ServerView, type ClusterView } from '../../model/situation';
 import { describeUnconfirmedPeers } from './primary-failure';
 import { describeDiskFault } from '../../swarm/servers/disk-health';
 import { type Reason } from '../../base/reasons';
@@ -48,7 +48,7 @@ export function findSwitchoverBlocker(
     return { reason: 'TargetNotStandby', because: `${target.name} is moving to new storage` };
   }
   if (target.report === null) {
-    return { reason: 'TargetUnknown', because: `${target.name} is not responding` };
+    return { reason: 'TargetUnknown', because: describeSilence(target) };
   }
   if (usesSharedStorage(view)) return obstacleOnSharedStorage(view, target);
   if (target.asStandby === null) {

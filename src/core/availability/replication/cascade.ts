@@ -18,6 +18,7 @@ import {
   findSharedStorageTakeoverBlocker,
 } from '../../swarm/storage/shared-storage';
 import {
+  describeSilence,
   hasReportGracePeriodElapsed,
   isStreaming,
   type ServerView,
@@ -226,9 +227,7 @@ function checkUpstreamHealth(
   if (view.state.fenced.includes(name)) return `${name} was fenced with \`pgswarm fence\``;
   // A new operator leader may not have received every server's report yet.
   if (server.report === null) {
-    return isCurrentUpstream && !hasReportGracePeriodElapsed(view)
-      ? null
-      : `${name} is not responding`;
+    return isCurrentUpstream && !hasReportGracePeriodElapsed(view) ? null : describeSilence(server);
   }
   if (server.asStandby === null) return `${name} is not running as a standby`;
   if (server.report.strayLsn !== undefined) {

@@ -212,12 +212,13 @@ function findRestoreRefusal(view: ClusterView): string | null {
   return problem !== null && RESTORE_REFUSALS.includes(problem.reason) ? problem.message : null;
 }
 
-function describeInitializing({ name, report }: ServerView, { spec }: ClusterView): string {
-  const problem = spec.bootstrap?.import === undefined ? report?.problem?.message : undefined;
-  return (
-    problem ??
-    `${name} is ${report?.busy ?? 'being initialized'}${report === null ? ` but is not responding; to initialize a different server, remove ${name} from spec.servers` : ''}`
-  );
+function describeInitializing(server: ServerView, view: ClusterView): string {
+  const { name, report } = server;
+  if (report === null) {
+    return `${describeUnresponsiveServer(server, view)}; to initialize a different server, remove ${name} from spec.servers`;
+  }
+  const problem = view.spec.bootstrap?.import === undefined ? report.problem?.message : undefined;
+  return problem ?? `${name} is ${report.busy ?? 'being initialized'}`;
 }
 
 /**

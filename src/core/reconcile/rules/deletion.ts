@@ -77,8 +77,8 @@ const candidateImages = ({ spec, state, situation }: ClusterView): readonly stri
   ...new Set([spec.image, state.image, situation.image].filter((image) => image != null)),
 ];
 
-const describeLostNode = ({ nodeId }: ServerView, { swarm, spec }: ClusterView): string =>
-  swarm?.nodes.find(({ id }) => id === nodeId)?.state === 'down'
+const describeLostNode = ({ nodeOutage }: ServerView, { spec }: ClusterView): string =>
+  nodeOutage === 'down'
     ? `, whose node is down. To keep the remaining volumes and finish the deletion, run: pgswarm delete ${spec.cluster}`
     : '';
 

@@ -4,7 +4,7 @@ import { hasStaleServerList, isInContact } from '../../swarm/endpoint/discovery'
 import { listEndpointStatuses } from '../../swarm/endpoint/health';
 import { type EndpointKind } from '../../model/types/endpoint';
 import { type ObservedService, type ObservedTask } from '../../model/observation';
-import { type ClusterView } from '../../model/situation';
+import { getNodeOutage, type ClusterView } from '../../model/situation';
 import {
   buildUpdateStep,
   type DesiredEndpoints,
@@ -183,8 +183,11 @@ function describeStoppedEndpoints(view: ClusterView): string | null {
   const found = (endpointsOf(view)?.services ?? [])
     .filter((service) => !isRunning(taskOf(view, service)))
     .map((service) => {
+      const node = view.swarm?.nodes.find(({ id }) => isPinnedToNode(service, id));
+      const outage = getNodeOutage(node);
       const tasks = view.swarm?.tasks.filter((task) => task.service === service.name) ?? [];
-      return `${service.name} is not running: ${findTaskError(tasks) ?? 'the container is starting'}`;
+      const cause = outage === null ? findTaskError(tasks) : `node ${node?.hostname} is ${outage}`;
+      return `${service.name} is not running: ${cause ?? 'the container is starting'}`;
     });
   return view.swarm === null || found.length === 0 ? null : found.join('; ');
 }

@@ -16,7 +16,7 @@ import {
 } from '../../availability/replication/reclone';
 import { findRecordedRestartBlocker } from '../../availability/restarts/gate';
 import { isIdleOnSharedStorage } from '../../swarm/storage/shared-storage';
-import { type ServerView, type ClusterView } from '../../model/situation';
+import { describeSilence, type ServerView, type ClusterView } from '../../model/situation';
 import { clearRecloneRequest, markServerRestarted } from '../transitions/maintenance';
 import {
   isSwitchoverRequiredForRestart,
@@ -80,7 +80,7 @@ const streamsAgain = (server: ServerView, view: ClusterView): boolean =>
 function describeRestartProgress({ name, server }: CurrentRestart, view: ClusterView): string {
   const { state } = view;
   const report = server?.report ?? null;
-  if (report === null) return `${name} is not responding`;
+  if (report === null) return server ? describeSilence(server) : `${name} is not responding`;
   if (report.problem !== null) return `${name}: ${report.problem.message}`;
   if (report.isCheckpointing === true) return `${name} is running a checkpoint before its restart`;
   if (report.restartedFor !== state.restart?.id) return describeRestartWait(name, view);

@@ -3,7 +3,12 @@ import { initialLeaseContract } from '../../availability/failover/contract';
 import { syncStateForNewPrimary } from '../../availability/replication/sync-candidates';
 import { getDataPosition, isPositionAhead, isWalEndReportPending } from '../../model/data-position';
 import { usesSharedStorage } from '../../swarm/storage/shared-storage';
-import { getServerVolumeTag, type ClusterView, type ServerView } from '../../model/situation';
+import {
+  describeSilence,
+  getServerVolumeTag,
+  type ClusterView,
+  type ServerView,
+} from '../../model/situation';
 import { type ClusterState } from '../../model/state';
 import { cancelPendingWork } from './rollback';
 import { commitStorageMove } from './storage';
@@ -29,7 +34,7 @@ const MAX_DISCARDED_TERMS = 48;
 /** Returns why the server cannot become the primary now, or null if it can. */
 export function findRollbackResolutionBlocker(view: ClusterView, kept: ServerView): string | null {
   const { name, report } = kept;
-  if (report === null) return `${name} is not responding`;
+  if (report === null) return describeSilence(kept);
   const { version = 0, installed = [version] } = report.majorUpgrade ?? {};
   if (!installed.includes(version) || (hasLaterSystem(kept, view) && report.problem !== null)) {
     return `${name} cannot run its data. Apply the current cluster file, so that it gets the right image`;

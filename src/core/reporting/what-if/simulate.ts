@@ -33,6 +33,8 @@ export interface SimulatedDecision {
 
 export interface FailureSimulation {
   readonly decisions: readonly SimulatedDecision[];
+  /** The last snapshot in which the primary had not been replaced. */
+  readonly election: ClusterSnapshot;
   readonly end: ClusterSnapshot;
   /** The last decision of the simulation. */
   readonly decision: Decision;
@@ -53,13 +55,16 @@ export function simulateFailure(
   const decisions: SimulatedDecision[] = [];
   let now = withLoss(situation, lost);
   const endMs = now.nowMs + ttlMs + delayMs + SIMULATION_MARGIN_MS;
+  let election = now;
   for (;;) {
+    if (now.state?.term === situation.state?.term) election = now;
     const decision = decide(withoutImageChecks(now));
     if (decision.steps.length > 0) {
       const does = decision.steps.map(describeStep);
       decisions.push({ rule: decision.rule, because: decision.because, does });
     }
-    if (now.nowMs >= endMs || isOver(situation, now)) return { decisions, end: now, decision };
+    if (now.nowMs >= endMs || isOver(situation, now))
+      return { decisions, election, end: now, decision };
     now = advanceTime(afterInstances(afterDecision(now, decision), lost));
   }
 }

@@ -2,7 +2,10 @@
  * Predicts the effect of losing nodes or servers by applying the operator's rules to the latest
  * observation. The surviving nodes and servers are assumed to remain in their current state.
  */
-import { evaluateFailoverCandidates } from '../../availability/failover/candidates';
+import {
+  explainCandidates,
+  type CandidateEligibility,
+} from '../../availability/failover/readiness';
 import {
   describeSharedStorageDataLoss,
   estimateDowntime,
@@ -71,12 +74,6 @@ export interface FailurePrediction {
   readonly isLeadingOperatorLost: boolean;
 }
 
-export interface CandidateEligibility {
-  readonly server: string;
-  readonly isFit: boolean;
-  readonly because: string;
-}
-
 export interface PredictedDataLoss {
   /** The amount of WAL that would be lost at the last observed replication lag. */
   readonly knownBytes: number;
@@ -128,14 +125,29 @@ export function predictFailureImpact(
   }
   const facts = { state, managers, obstacle, lost, stalled, fault: classifyFault(place) };
   const unavailable = [...stalled, ...listPausedStandbys(view, end)];
-  return {
-    ...place,
-    ...(isPrimaryLost || state.primary === null
+  const verdict =
+    isPrimaryLost || state.primary === null
       ? predictFailover(simulation, end, { ...facts, stalled: unavailable })
-      : predictSurvivingPrimary(end, facts)),
-    story: simulation?.decisions ?? [],
-    candidates: isPrimaryLost ? evaluateSurvivors(view, named) : [],
-  };
+      : predictSurvivingPrimary(end, facts);
+  const candidates = isPrimaryLost ? evaluateSurvivors(view, simulation, verdict, named) : [];
+  return { ...place, ...verdict, story: simulation?.decisions ?? [], candidates };
+}
+
+/** Evaluates the servers as the simulated election saw them, so that the list agrees with its result. */
+function evaluateSurvivors(
+  view: ClusterView,
+  simulation: FailureSimulation | null,
+  { outcome }: Verdict,
+  lost: FailureTargets,
+): readonly CandidateEligibility[] {
+  const election = simulation?.election;
+  const then = election?.state == null ? view : buildClusterView(election, election.state);
+  const isManual = simulation !== null && view.spec.failover.mode === 'manual';
+  const obstacle = outcome === 'waits' && !isManual ? 'no failover would be possible' : null;
+  const because = 'the server is assumed to have failed in this simulation';
+  return explainCandidates(then, obstacle).map((each) =>
+    lost.servers.includes(each.server) ? { ...each, isFit: false, because } : each,
+  );
 }
 
 /** If a paused standby is the predicted successor, a moment's lag can make another one win instead. */
@@ -215,32 +227,6 @@ function predictDataLoss({ sync }: ClusterState, view: ClusterView): PredictedDa
     knownBytes,
     because: `${known}. If a network partition isolates the primary, it can keep acknowledging commits for up to ${isolationTime}, and those commits would be lost`,
   };
-}
-
-/** Evaluates each surviving server as a failover candidate, assuming that the primary fails now. */
-function evaluateSurvivors(
-  view: ClusterView,
-  lost: FailureTargets,
-): readonly CandidateEligibility[] {
-  const { eligible, rejected } = evaluateFailoverCandidates(view);
-  return [
-    ...eligible.map(({ server, receivedLsn, priority }) => ({
-      server: server.name,
-      isFit: true,
-      because: `received WAL up to ${receivedLsn}, priority ${priority}`,
-    })),
-    ...rejected.map(({ server, because }) => ({ server, isFit: false, because })),
-  ]
-    .map((each) =>
-      lost.servers.includes(each.server)
-        ? {
-            ...each,
-            isFit: false,
-            because: 'the server is assumed to have failed in this simulation',
-          }
-        : each,
-    )
-    .toSorted((a, b) => Number(b.isFit) - Number(a.isFit));
 }
 
 /**

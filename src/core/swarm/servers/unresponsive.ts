@@ -10,13 +10,15 @@ import {
   stripImageDigest,
 } from '../services/image-name';
 import {
+  describeSilence,
   hasReportGracePeriodElapsed,
   type ServerView,
   type ClusterView,
 } from '../../model/situation';
 
-/** Returns a message with the unresponsive server's name and the status of its Swarm task. */
+/** Explains a server's silence by the state of its node, or else by that of its Swarm task. */
 export function describeUnresponsiveServer(server: ServerView, view: ClusterView): string {
+  if (server.nodeOutage !== null) return describeSilence(server);
   const where = server.nodeName === null ? '' : ` on ${server.nodeName}`;
   if (server.taskError !== null) {
     const node = view.swarm?.nodes.find(({ id }) => id === server.nodeId);
@@ -40,10 +42,9 @@ const LOST_LINK_AFTER_MS = 90_000;
 
 /** The leader keeps its role while a different cluster commits, even if it cannot reach this one. */
 function describeLostLink(server: ServerView, view: ClusterView): string {
-  const { swarm, nowMs, situation, primary } = view;
-  const isNodeUp = swarm?.nodes.some(({ id, state }) => id === server.nodeId && state === 'ready');
+  const { nowMs, situation, primary } = view;
   const silentMs = nowMs - (server.lastSeenMs ?? situation.observation.leadingSinceMs);
-  const isRunning = isNodeUp === true && server.task?.state === 'running';
+  const isRunning = server.task?.state === 'running';
   return isRunning && primary?.asPrimary == null && silentMs > LOST_LINK_AFTER_MS
     ? ". If the other managers can reach that node, restart the operator leader's container"
     : '';

@@ -8,7 +8,7 @@
  * field is updated once the copy is complete, and no writes are accepted before then.
  */
 import { type AssignedTask } from '../../model/protocol';
-import { type ServerView, type ClusterView } from '../../model/situation';
+import { describeSilence, type ServerView, type ClusterView } from '../../model/situation';
 import { type ClusterState } from '../../model/state';
 import { volumeIdSuffix } from './active';
 
@@ -42,11 +42,12 @@ export function hasCopiedSharedData({ state, primary, spec }: ClusterView): bool
 
 /** Returns the reason why the server cannot take over the shared data now, or null if it can. */
 export function findSharedStorageTakeoverBlocker(
-  { name, report, volume }: ServerView,
+  server: ServerView,
   view: ClusterView,
 ): string | null {
+  const { name, report, volume } = server;
   const { state } = view;
-  if (report === null) return `${name} is not responding`;
+  if (report === null) return describeSilence(server);
   if (volume?.kind === 'unusable' || volume?.kind === 'foreign') {
     return `could not use the shared storage directory for ${name}: ${volume.detail}`;
   }
