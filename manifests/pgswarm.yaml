@@ -50,6 +50,10 @@ services:
       #   read_only: true
     # Credentials for pulling server images from private registries. See `secrets` below.
     # secrets: [pgswarm.registry]
+    # `pgswarm install` adds this limit if Docker's default log driver is json-file, which has none.
+    # logging:
+    #   driver: json-file
+    #   options: { max-size: 20m, max-file: '5' }
     networks: [control]
     stop_grace_period: 15s
     deploy:

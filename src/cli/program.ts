@@ -10,7 +10,7 @@ import {
   parseTimeOption,
 } from './arguments';
 import { createBackupsCommand } from './backups-command';
-import { createCommandWithHelp, createClusterCommand } from './text/describe';
+import { COMMAND_GROUPS, createCommandWithHelp, createClusterCommand } from './text/describe';
 import { version } from '../adapters/version';
 import { type ExitCode } from './exit';
 import { createClusterFileCommands } from './file-commands';
@@ -49,8 +49,7 @@ export function buildProgram(basePorts: CliPorts, setExitCode: (code: ExitCode) 
       writeOut: (text) => ports.output.print(text.trimEnd()),
       writeErr: (text) => ports.output.note(text.trimEnd()),
       outputError: (text, write) => write(text.replace(/^error: /, 'pgswarm: ')),
-    })
-    .helpCommand('help [COMMAND]', 'show help for a command');
+    });
   const commands = [
     ...createClusterFileCommands(run),
     ...inspectionCommands(run),
@@ -75,7 +74,12 @@ export function buildProgram(basePorts: CliPorts, setExitCode: (code: ExitCode) 
     createCommandWithHelp('version').action(() => ports.output.print(`pgswarm ${version()}`)),
   ];
   commands.forEach(addVerboseOption);
-  for (const command of commands) program.addCommand(command.copyInheritedSettings(program));
+  for (const [heading, names] of Object.entries(COMMAND_GROUPS)) {
+    program.commandsGroup(heading);
+    const members = names.flatMap((name) => commands.filter((each) => each.name() === name));
+    for (const command of members) program.addCommand(command.copyInheritedSettings(program));
+  }
+  program.helpCommand('help [COMMAND]', 'show help for a command');
   // The words after `--` are the command line typed so far.
   const complete = new Command('__complete')
     .argument('[WORDS...]')
@@ -154,7 +158,7 @@ function reportingCommands(run: ActionFactory): Command[] {
         'show events since this time, such as 2h or 2026-11-21T17:00:00Z',
         parseTimeOption,
       )
-      .option('-l, --long', 'show details, durations, and who applied the file')
+      .option('-l, --long', 'also show minor steps, durations, and who applied the file')
       .option('-w, --watch', 'print new events until interrupted')
       .addOption(createOutputFormatOption('json', 'yaml'))
       .action(run(() => lazyCommands.events().run)),

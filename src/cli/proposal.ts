@@ -134,19 +134,27 @@ function compare(present: SpecRecord | null, proposed: SpecRecord): Omit<SpecPro
   return { outcome: 'changed', before, present: spec, changes, consequences, record };
 }
 
+/** A file can declare hundreds of roles and databases. Changes and removals are never omitted. */
+const DECLARED_OBJECT = /^spec\.(roles|databases)\./;
+const ADDITIONS_SHOWN_MAX = 30;
+
 /** Prints one line per changed field, for example `~ spec.primary  pg1 → pg2`, and the consequences. */
 export function printSpecChanges(
   { print, paint }: CliOutput,
   { changes, consequences }: SpecProposal,
 ): void {
-  const width = Math.max(0, ...changes.map(({ path }) => path.length));
-  for (const { path, from, to, effect } of changes) {
+  const additions = changes.filter(({ from, path }) => from === null && DECLARED_OBJECT.test(path));
+  const omitted = new Set(additions.slice(ADDITIONS_SHOWN_MAX));
+  const shown = changes.filter((change) => !omitted.has(change));
+  const width = Math.max(0, ...shown.map(({ path }) => path.length));
+  for (const { path, from, to, effect } of shown) {
     const name = path.padEnd(width);
     const how = effect === undefined ? '' : `  (${effect})`;
     if (from === null) print(`  ${paint('good', '+')} ${name}  ${to ?? ''}${how}`);
     else if (to === null) print(`  ${paint('bad', '-')} ${name}  ${from}${how}`);
     else print(`  ${paint('warn', '~')} ${name}  ${from} → ${to}${how}`);
   }
+  if (omitted.size > 0) print(`  … and ${omitted.size} more additions to roles and databases`);
   if (consequences.length > 0) print('');
   for (const text of consequences) {
     print(`  ${wrapText(`${paint('warn', 'warning:')} ${text}`, 4).trimStart()}`);

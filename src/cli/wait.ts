@@ -273,15 +273,11 @@ function isReady(status: ClusterStatus, generation: number): boolean {
     status.generation >= generation &&
     isClusterRunningAsDeclared(status) &&
     status.primary === status.declaredPrimary &&
-    !isCreatingDatabases(status) &&
     // Delayed standbys do not have to be streaming. A separate condition checks whether they are
     // keeping up.
     status.servers.every(({ state, streaming, late }) => state === 'running' || streaming || late)
   );
 }
-
-const isCreatingDatabases = ({ conditions }: ClusterStatus): boolean =>
-  conditions.some(({ reason, status }) => status === 'False' && reason === 'BeingMade');
 
 /**
  * How long to allow for the servers to receive new settings and report whether they need a restart.

@@ -42,6 +42,7 @@ export function emptySwarm(managers = 3): DockerReader {
 
 export class DockerService {
   spec: ServiceSpec | null = null;
+  logDriver = 'local';
   fate: Fate = () => ({ tasks: [{ node: 'n1', state: 'running' }] });
   secrets: Record<string, string> = {};
   /** The data and labels of the secrets created through this API, keyed by name. */
@@ -116,7 +117,10 @@ export class DockerService {
       case 'GET /version':
         return {};
       case 'GET /info':
-        return { Swarm: { LocalNodeState: 'active', ControlAvailable: true } };
+        return {
+          Swarm: { LocalNodeState: 'active', ControlAvailable: true },
+          LoggingDriver: this.logDriver,
+        };
       case 'GET /secrets':
         return Object.entries(this.secrets).map(([Name, ID]) => ({
           ID,

@@ -249,7 +249,8 @@ function outOfBounds(error: ErrorObject): Explanation {
   if (bound === undefined) {
     return { message: error.message ?? 'invalid value', hint: 'see the cluster file reference' };
   }
-  return { message: bound[0], hint: bound[1] };
+  const isCreatable = /^\/spec\/(roles|databases)$/.test(error.instancePath);
+  return { message: bound[0], hint: isCreatable ? 'create the others with SQL' : bound[1] };
 }
 
 function formatExample(name: string | null, schema: Schema | undefined): string | null {

@@ -8,7 +8,7 @@ import { hasErrorCode, OperatingError } from '../../core/base/errors';
 import { NETWORK_MTU_OPTION } from '../../core/swarm/installation/initial-service';
 import { imageRegistry } from '../../core/swarm/services/image-name';
 import {
-  MANAGED_SETTINGS_LABEL,
+  type LoggedService,
   mergeUserSettings,
   ROTATING_LOG_DRIVER,
   withLogRotation,
@@ -166,18 +166,14 @@ function withNewTask(spec: DesiredServiceSpec): DesiredServiceSpec {
 const fallbackAuth = (before: string, after: string): string | null =>
   imageRegistry(before) === imageRegistry(after) ? null : ANONYMOUS_REGISTRY_AUTH;
 
-/**
- * Whether a service spec change requires a new container. Changing a service label does not require
- * one, unless the label is MANAGED_SETTINGS_LABEL.
- */
-const replacesContainer = (difference: string): boolean =>
-  !difference.startsWith('label ') || difference.includes(MANAGED_SETTINGS_LABEL);
+/** Whether a service spec change requires a new container. Changing a service label does not. */
+const replacesContainer = (difference: string): boolean => !difference.startsWith('label ');
 
 /**
  * Adds log rotation if the daemon's default log driver is ROTATING_LOG_DRIVER. Any other driver is
  * left as the administrator configured it.
  */
-async function withRotation(docker: Docker, spec: DesiredServiceSpec): Promise<DesiredServiceSpec> {
+export async function withRotation<T extends LoggedService>(docker: Docker, spec: T): Promise<T> {
   const { LoggingDriver: defaultDriver } = (await docker.get('/info')) as InfoResponse;
   return defaultDriver === ROTATING_LOG_DRIVER ? withLogRotation(spec) : spec;
 }

@@ -32,6 +32,7 @@ import {
   type TaskResponse,
   type ContainerResponse,
 } from './responses';
+import { withRotation } from './apply';
 
 /**
  * The timeout for creating or updating the operator service. It matches the timeout for cluster
@@ -150,8 +151,12 @@ export class InstallationClient {
   }
 
   async create(spec: ServiceSpec, registryAuth: string | null): Promise<void> {
-    const options = { body: spec, registryAuth, timeoutMs: SERVICE_TIMEOUT_MS };
-    await this.#docker.post('/services/create', options);
+    const body = await withRotation(this.#docker, spec);
+    await this.#docker.post('/services/create', {
+      body,
+      registryAuth,
+      timeoutMs: SERVICE_TIMEOUT_MS,
+    });
   }
 
   /**
@@ -163,7 +168,8 @@ export class InstallationClient {
     spec: ServiceSpec,
     registryAuth: string | null,
   ): Promise<void> {
-    const options = { body: spec, registryAuth, timeoutMs: SERVICE_TIMEOUT_MS };
+    const body = await withRotation(this.#docker, spec);
+    const options = { body, registryAuth, timeoutMs: SERVICE_TIMEOUT_MS };
     await this.#docker.post(`/services/${id}/update`, { query: { version }, ...options });
   }
 

@@ -84,11 +84,8 @@ async function waitForJob(docker: Docker, service: string, step: RemoveVolumes):
       const detail = task?.Status.Err ?? state;
       const advice = isMissingImageError(detail)
         ? 'Copy the image to that node with pgswarm image load'
-        : 'The volumes may be in use by another container, for example if a new cluster was created from them';
-      throw failure(
-        step,
-        `the cleanup job on the server's node failed: ${detail}. ${advice}. If the volumes are no longer needed, remove them manually`,
-      );
+        : 'A container may be using them';
+      throw failure(step, `the cleanup job failed (${detail}). ${advice}`);
     }
   }
   throw failure(
@@ -98,6 +95,6 @@ async function waitForJob(docker: Docker, service: string, step: RemoveVolumes):
 }
 
 function failure({ volumes, server }: RemoveVolumes, because: string): OperatingError {
-  const text = `Could not remove the volumes for ${server} (${volumes.join(', ')}): ${because}.`;
+  const text = `The volumes for ${server} (${volumes.join(', ')}) have not been removed yet: ${because}. The operator keeps trying.`;
   return new OperatingError('transient', 'VolumesNotRemoved', text);
 }

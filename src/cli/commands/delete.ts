@@ -151,7 +151,7 @@ async function waitForDeletion(ports: CliPorts, cluster: string): Promise<void> 
     const sentence = await retryDuringElection(ports, () => nextStep(ports, cluster));
     if (sentence !== null) show(sentence);
     if (ports.clock.monotonicMs() - startedMs > WAIT_SECONDS * 1000) {
-      const text = `Timed out after ${WAIT_SECONDS} s waiting for ${cluster} to be deleted: ${sentence ?? ''}. Deletion continues in the background.`;
+      const text = `Timed out after ${WAIT_SECONDS} s waiting for ${cluster} to be deleted: ${sentence?.replace(/\.$/, '') ?? ''}. Deletion continues in the background.`;
       throw createCommandError('NotGoneInTime', text);
     }
     await pauseOrFail(

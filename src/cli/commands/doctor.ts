@@ -1,6 +1,6 @@
 /** `pgswarm doctor`: checks the Swarm against pgswarm's requirements and suggests fixes. */
 import { version } from '../../adapters/version';
-import { runDoctorChecks } from '../../core/reporting/doctor/diagnose';
+import { skippedChecksFinding, runDoctorChecks } from '../../core/reporting/doctor/diagnose';
 import {
   type DiagnosticResults,
   type OperatorDiagnostics,
@@ -8,7 +8,7 @@ import {
 import { SEVERITIES, type DoctorFinding, type Severity } from '../../core/model/doctor-finding';
 import { errorMessage, OperatingError } from '../../core/base/errors';
 import { listCurrentDefaultLines } from '../../core/model/spec/former-defaults';
-import { listClusterNames, readSpec, readState } from '../cluster';
+import { loadCluster, listClusterNames, readSpec, readState } from '../cluster';
 import { EXIT_SUCCESS, EXIT_FAILURE, type ExitCode } from '../exit';
 import {
   wrapText,
@@ -20,6 +20,7 @@ import {
 import { type CliPorts, type SwarmConnection } from '../ports';
 import { diagnoseGitPoll } from '../../core/reconcile/git/poll';
 import { findLastGitPoll } from '../operator/git-poll';
+import { checkServerDisks } from '../../core/reporting/doctor/disks';
 
 export async function run(ports: CliPorts, options: OutputOptions): Promise<ExitCode> {
   const { output } = ports;
@@ -28,11 +29,23 @@ export async function run(ports: CliPorts, options: OutputOptions): Promise<Exit
   const poll = hasOperator ? await findLastGitPoll(ports) : null;
   const findings = [
     ...runDoctorChecks(results),
+    ...(hasOperator ? await checkDisks(ports) : []),
     ...(poll === null ? [] : [diagnoseGitPoll(poll)]),
   ].toSorted((a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity));
   if (options.output !== undefined) output.print(serializeOutput(findings, options.output));
   else output.print(formatDoctorFindings(findings, output));
   return findings.some(({ severity }) => severity === 'error') ? EXIT_FAILURE : EXIT_SUCCESS;
+}
+
+/** Only the servers can measure the disks of other nodes, so this asks the operator for their reports. */
+async function checkDisks(ports: CliPorts): Promise<DoctorFinding[]> {
+  try {
+    const names = await listClusterNames(ports.connect().store);
+    const loaded = await Promise.all(names.map((name) => loadCluster(ports, name)));
+    return loaded.flatMap(({ view }) => checkServerDisks(view));
+  } catch (error) {
+    return [skippedChecksFinding(errorMessage(error), ["the servers' disks"])];
+  }
 }
 
 export async function collectDiagnostics(access: SwarmConnection): Promise<DiagnosticResults> {
@@ -86,12 +99,6 @@ const TONES: Readonly<Record<Severity, TextStyle>> = {
   note: 'strong',
 };
 
-/** Wraps text without breaking commands in backticks, so that they can be copied. */
-function wrapPreservingCommands(text: string): string {
-  const joined = text.replaceAll(/`[^`]*`/g, (command) => command.replaceAll(' ', '\u00a0'));
-  return wrapText(joined, 2).replaceAll('\u00a0', ' ');
-}
-
 export function formatDoctorFindings(
   findings: readonly DoctorFinding[],
   { paint }: CliOutput,
@@ -103,7 +110,7 @@ export function formatDoctorFindings(
       // Findings with severity `note` are printed without their explanation, to keep the output
       // short for a healthy Swarm. The JSON output always includes the explanation.
       ...(severity === 'note' ? [] : [wrapText(why, 2)]),
-      ...(remedy === null ? [] : [wrapPreservingCommands(`→ ${remedy}`)]),
+      ...(remedy === null ? [] : [wrapText(`→ ${remedy}`, 2)]),
     ].join('\n'),
   );
   return [...(isHealthy ? [paint('good', 'No problems found.')] : []), ...blocks].join('\n\n');

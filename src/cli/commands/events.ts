@@ -15,6 +15,9 @@ export interface EventsOptions extends OutputOptions {
 }
 
 const DEFAULT_EVENT_COUNT = 20;
+/** The rules whose events are minor steps of a larger change. The text shows them only with `--long`. */
+const MINOR_RULES =
+  /^(contract-|(image|settings)-check-|record-volume$)|(network|secrets?)-create$/;
 /** Polling interval for `--watch`. */
 const WATCH_EVERY_MS = 2_000;
 
@@ -25,7 +28,7 @@ export async function run(ports: CliPorts, cluster: string, options: EventsOptio
     options.since === undefined
       ? null
       : new Date(resolveTimeOption(ports, options.since)).toISOString();
-  let entries = await fetchEntries(ports, cluster, since);
+  let entries = await fetchEntries(ports, cluster, since, options);
   const period = options.since === undefined ? 'yet' : 'in this period';
   if (entries.length === 0) output.note(`No events for ${cluster} ${period}.`);
   printEntries(ports, selectRecentEntries(entries, options), options);
@@ -34,7 +37,7 @@ export async function run(ports: CliPorts, cluster: string, options: EventsOptio
   const seenKeys = new Set(entries.map(historyEntryKey));
   while (options.watch === true && (await clock.pause(WATCH_EVERY_MS))) {
     since = entries.at(-1)?.at ?? since;
-    entries = await fetchEntries(ports, cluster, since);
+    entries = await fetchEntries(ports, cluster, since, options);
     const added = entries.filter((entry) => !seenKeys.has(historyEntryKey(entry)));
     for (const entry of added) seenKeys.add(historyEntryKey(entry));
     printEntries(ports, added, options);
@@ -54,6 +57,7 @@ async function fetchEntries(
   ports: CliPorts,
   cluster: string,
   since: string | null,
+  { long, output }: EventsOptions,
 ): Promise<readonly HistoryEntry[]> {
   const { entries, operatorError } = await loadEventHistory(ports, cluster, since);
   if (operatorError !== null) {
@@ -61,7 +65,9 @@ async function fetchEntries(
       `Showing only recent events because the full history is unavailable: ${operatorError}`,
     );
   }
-  return entries;
+  return entries.filter(
+    ({ rule }) => long === true || output !== undefined || !MINOR_RULES.test(rule),
+  );
 }
 
 function printEntries(

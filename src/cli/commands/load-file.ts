@@ -55,6 +55,7 @@ export async function loadLocalFile(
           },
           database,
           replace,
+          cluster,
           keepsOwners,
           acceptsDataLoss: options.acceptDataLoss === true,
           owner: postgres.owner,

@@ -48,6 +48,7 @@ export async function run(
     if (isUndo) {
       await undoLoad(kept, {
         runner,
+        cluster,
         id: registration.id,
         owner: spec.postgres.owner,
         note: ports.output.note,

@@ -2,7 +2,7 @@
 import { isEndpointService, serviceName } from '../../core/base/names';
 import { readActiveSpec } from '../cluster';
 import { formatLogLine } from '../text/log-lines';
-import { readServiceLog, streamServiceLog } from '../operator/log-stream';
+import { readCheckedLog, streamServiceLog } from '../operator/log-stream';
 import { type CliPorts } from '../ports';
 import { requireServer } from '../servers';
 
@@ -36,7 +36,7 @@ export async function run(
     const print = (line: string): void =>
       ports.output.print(prefix + (isTerminal ? formatLogLine(line, paint) : line));
     if (isFollowed) await streamServiceLog(ports, service, { isFollowed, tail }, print);
-    else (await readServiceLog(ports, service, tail)).forEach(print);
+    else (await readCheckedLog(ports, service, tail)).forEach(print);
   };
   await Promise.all(names.map(show));
 }

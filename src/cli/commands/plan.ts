@@ -162,14 +162,11 @@ function printPlan(ports: CliPorts, proposal: SpecProposal, plan: Reconciliation
   for (const sentence of plan.leftBehind) output.print(wrapText(sentence, 0));
 }
 
-/**
- * Prints every problem that would remain after the planned steps, because each of them prevents the
- * cluster from converging.
- */
+/** Prints every problem that would remain after the planned steps. */
 function showWaiting(ports: CliPorts, plan: ReconciliationPlan): void {
   const { lines, end } = plan;
   const { print } = ports.output;
-  if (!isBlocked(plan)) print('\nThe cluster will still differ from the file:');
+  if (!isBlocked(plan)) print('\nThe operator will still report:');
   else {
     print(
       lines.length === 0
@@ -185,9 +182,17 @@ function showWaiting(ports: CliPorts, plan: ReconciliationPlan): void {
 const isSteady = ({ end }: ReconciliationPlan): boolean =>
   end.findings.length === 0 || end.rule === 'delete-records';
 
+/** Other findings, such as a disk that is filling up, only report a problem. */
+const BLOCKING_CONDITIONS = new Set(['Ready', 'ObjectsReady', 'UpToDate', 'PrimaryAsDeclared']);
+
 /** A primary that differs from the declared one does not hold back other changes. */
 const isBlocked = (plan: ReconciliationPlan): boolean =>
-  !isSteady(plan) && plan.end.findings.some(({ rule }) => rule !== 'primary-diverged');
+  !isSteady(plan) &&
+  (plan.end.rule === 'paused' ||
+    plan.end.findings.some(
+      ({ rule, condition }) =>
+        rule !== 'primary-diverged' && BLOCKING_CONDITIONS.has(condition?.type ?? ''),
+    ));
 
 function headline({ paint }: CliOutput, { outcome, before, record }: SpecProposal): string {
   const name = paint('strong', record.spec.cluster);

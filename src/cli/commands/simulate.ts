@@ -1,17 +1,16 @@
 /** `pgswarm simulate`: predicts the effect of losing nodes or servers. Changes nothing. */
 import { type LeaderRecord } from '../../core/availability/failover/leadership';
-import { LEADER_RECORD_NAME, specRecordName, stateRecordName } from '../../core/base/names';
+import { LEADER_RECORD_NAME, specRecordName } from '../../core/base/names';
 import { resolveNode } from '../../core/model/node-selection';
 import { type ObservedNode } from '../../core/model/observation';
 import { type Store } from '../../core/model/ports';
 import { type SpecRecord } from '../../core/model/spec/spec';
-import { type ClusterState } from '../../core/model/state';
 import {
   resolveFailureTargets,
   type FailureTargets,
 } from '../../core/reporting/what-if/failure-targets';
 import { predictFailureImpact } from '../../core/reporting/what-if/what-if';
-import { listClusterNames } from '../cluster';
+import { readState, listClusterNames } from '../cluster';
 import { createCommandError } from '../exit';
 import { describeDrainRisk } from '../../core/reporting/doctor/other-services';
 import { warnOfOtherServices } from '../other-services';
@@ -70,10 +69,8 @@ async function findColocatedServers(
   const others = (await listClusterNames(store)).filter((name) => name !== cluster);
   const found = await Promise.all(
     others.map(async (name) => {
-      const [spec, state] = await Promise.all([
-        store.read<SpecRecord>(specRecordName(name)),
-        store.read<ClusterState>(stateRecordName(name)),
-      ]);
+      const spec = await store.read<SpecRecord>(specRecordName(name));
+      const state = await readState(store, name);
       if (spec === null) return [];
       return spec.value.spec.servers.flatMap(({ name: server, node }) => {
         const place = resolveNode(node, nodes);

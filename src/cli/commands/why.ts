@@ -9,13 +9,14 @@ import {
 } from '../../core/availability/failover/readiness';
 import { decide } from '../../core/reconcile/decide';
 import { formatDuration } from '../../core/base/quantities';
-import { describeStep } from '../../core/model/steps';
+import { describeSteps } from '../../core/model/steps';
 import { type Reason } from '../../core/base/reasons';
 import { loadCluster, type LoadedCluster } from '../cluster';
 import { formatFailedCondition } from '../text/condition-text';
 import { wrapText, serializeOutput, type CliOutput, type OutputOptions } from '../text/output';
 import { type CliPorts } from '../ports';
 import { formatEligibility } from '../text/what-if-text';
+import { suggestSuccessor } from '../../core/availability/failover/candidates';
 
 export async function run(
   ports: CliPorts,
@@ -56,7 +57,7 @@ function buildExplanation({ situation, view, status, operatorError }: LoadedClus
       because,
     })),
     lease: status.lease,
-    decision: { rule, because, steps: steps.map(describeStep) },
+    decision: { rule, because, steps: describeSteps(steps) },
     findings: findings.map((finding) => ({ rule: finding.rule, because: finding.because })),
     operator: operatorError === null ? 'answers' : 'silent',
   };
@@ -82,7 +83,7 @@ function failoverLines(loaded: LoadedCluster, { paint }: CliOutput): readonly st
 function describeMissingLease(view: LoadedCluster['view'], primary: string): string {
   const { spec, state } = view;
   if (spec.failover.mode === 'manual') {
-    return `Automatic failover is disabled (failover.mode is manual). To fail over, run: pgswarm promote ${spec.cluster} SERVER`;
+    return `Automatic failover is disabled (failover.mode is manual). To fail over, run: pgswarm promote ${spec.cluster} ${suggestSuccessor(view)}`;
   }
   if (!hasAutomaticFailover(view)) return `Automatic failover is ${PAIR_CAVEAT}.`;
   return state.contract === null
@@ -138,7 +139,7 @@ function decisionLines(
         : because,
       2,
     ),
-    ...steps.map((step) => wrapText(`→ ${describeStep(step)}`, 4)),
+    ...describeSteps(steps).map((step) => wrapText(`→ ${step}`, 4)),
     ...findings
       .filter((finding) => finding.rule !== rule)
       .flatMap((finding) => [

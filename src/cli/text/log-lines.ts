@@ -6,27 +6,6 @@ const TONES: Readonly<Record<string, TextStyle>> = { error: 'bad', warn: 'warn',
 /** Fields that are hidden because they have the same value in all of a server's log lines. */
 const OMITTED_FIELDS: readonly string[] = ['cluster', 'server', 'component', 'node'];
 
-/** Splits a stream of chunks into lines. `flush` emits a final unterminated line. */
-export function createLineSplitter(onLine: (line: string) => void): {
-  readonly push: (chunk: Buffer) => void;
-  readonly flush: () => void;
-} {
-  let rest = Buffer.alloc(0);
-  return {
-    push: (chunk) => {
-      rest = Buffer.concat([rest, chunk]);
-      for (let end = rest.indexOf('\n'); end >= 0; end = rest.indexOf('\n')) {
-        onLine(rest.subarray(0, end).toString());
-        rest = rest.subarray(end + 1);
-      }
-    },
-    flush: () => {
-      if (rest.length > 0) onLine(rest.toString());
-      rest = Buffer.alloc(0);
-    },
-  };
-}
-
 /** Formats a pgswarm JSON log line. Returns any other line unchanged. */
 export function formatLogLine(line: string, paint: TextStyler): string {
   const fields = parseJsonLogLine(line);

@@ -202,11 +202,14 @@ export const wrapText = (text: string, indent: number): string =>
     .map((line) => wrapLine(line.trim(), indent + line.length - line.trimStart().length))
     .join('\n');
 
+/** A command in backticks or after a colon stays on one line, so that it can be copied. */
+const WORD_BREAK =
+  /(?<!`(?:pgswarm|docker|sudo|\w+ctl)(?= )[^`]*|: (?:pgswarm|docker)(?: [\w./=-]*[\w-])*) /;
+
 function wrapLine(text: string, indent: number): string {
   if (text === '') return '';
   const lines = [''];
-  // A quoted command stays on one line, so that it can be copied.
-  for (const word of text.split(/(?<!`pgswarm(?= )[^`]*) /)) {
+  for (const word of text.split(WORD_BREAK)) {
     const line = lines.at(-1) ?? '';
     const longer = line === '' ? word : `${line} ${word}`;
     if (line !== '' && printedLength(longer) > wrapWidth() - indent) lines.push(word);

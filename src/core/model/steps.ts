@@ -48,6 +48,8 @@ export interface WriteStateRecordStep {
   readonly next: ClusterState;
   /** The effect of the write, such as `stop PostgreSQL on pg1`. */
   readonly summary: string;
+  /** Set for bookkeeping, which only the operator's log mentions. */
+  readonly isInternal?: true;
 }
 
 export interface DesiredNetwork {
@@ -116,6 +118,10 @@ export const buildUpdateStep = (
   { id, version }: { readonly id: string; readonly version: number },
   differences: readonly string[],
 ): SwarmStep => ({ kind: 'update-service', service, id, version, differences });
+
+/** Describes the steps that are of interest to users. */
+export const describeSteps = (steps: readonly ReconcileStep[]): readonly string[] =>
+  steps.filter((step) => !('isInternal' in step)).map(describeStep);
 
 /** A one-line description of a step, used in plans, events and logs. */
 export function describeStep(step: ReconcileStep): string {

@@ -17,6 +17,7 @@ export interface DumpLoaderOptions {
   readonly machine: ServerEnvironment;
   readonly binDirectory: string;
   /** Returns the catalogue that has this backup. */
+  readonly cluster: string;
   readonly catalogue: (id: string) => Promise<BackupCatalogue>;
   readonly ensureIntact: (id: string, signal: AbortSignal) => Promise<boolean>;
   readonly recall?: Pick<OffSiteRecall, 'withDump'>;
@@ -83,7 +84,7 @@ export class DumpLoader {
     order: DumpLoadInstruction,
     { signal, onProgress }: TaskRun,
   ): Promise<TaskStatus<DumpLoadProgress>> {
-    const { machine, binDirectory, recall, log } = this.#options;
+    const { cluster, machine, binDirectory, recall, log } = this.#options;
     const { backup, database } = order;
     let outdated: Pick<DumpLoadProgress, 'outdatedColumns'> = {};
     const onOutdatedColumns = (columns: readonly string[]): void => {
@@ -92,9 +93,10 @@ export class DumpLoader {
       outdated = { outdatedColumns: truncateNames(columns) };
     };
     const work = { signal, onProgress };
+    const server = { cluster, machine, binDirectory };
     const onNote = (text: string): void => void log.info(text, { backup, database });
     const load = (catalogue: BackupCatalogue): Promise<void> =>
-      loadDump(order, { ...work, catalogue, machine, binDirectory, onNote, onOutdatedColumns });
+      loadDump(order, { ...work, ...server, catalogue, onNote, onOutdatedColumns });
     try {
       await this.#cleanUp;
       const local = await this.#options.catalogue(backup);

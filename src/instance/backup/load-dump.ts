@@ -40,6 +40,7 @@ import { restoreDatabase } from './restore-database';
 import { DUMPED_DATABASES } from '../../adapters/stored/dumped-databases';
 
 export interface DumpLoadOptions {
+  readonly cluster: string;
   readonly catalogue: BackupCatalogue;
   /** The local server, which must be the primary. */
   readonly machine: ServerEnvironment;
@@ -68,7 +69,7 @@ export async function loadDump(
   order: DumpLoadInstruction,
   options: DumpLoadOptions,
 ): Promise<void> {
-  const { catalogue, machine, binDirectory, signal, onNote: note } = options;
+  const { cluster, catalogue, machine, binDirectory, signal, onNote: note } = options;
   const attempted = `could not load ${describeDumpLoad(order)}`;
   const refuse = (code: Reason, because: string): never => {
     throw new OperatingError('refused', code, `${attempted}: ${because}`);
@@ -97,7 +98,7 @@ export async function loadDump(
     const id = ID_PREFIX + order.id.toLowerCase().replaceAll(/[^0-9a-z]/g, '');
     const beforeSwap = (): void => signal.throwIfAborted();
     await loadWithStaging(
-      { runner, id, owner: 'postgres', replace: order.replace, note, beforeSwap },
+      { runner, cluster, id, owner: 'postgres', replace: order.replace, note, beforeSwap },
       async (staging) => await fill(staging, order, { ...options, data, folder, runner }),
     );
   } catch (error) {

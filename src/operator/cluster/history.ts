@@ -5,11 +5,10 @@ import {
   describeSpecSource,
   type HistoryEntry,
 } from '../../core/reconcile/history';
-import { STORE_PRIMARY_LSN_RULE_ID } from '../../core/availability/failover/primary-position';
 import { type ClusterView } from '../../core/model/situation';
 import { type SpecRecord } from '../../core/model/spec/spec';
 import { type ClusterState } from '../../core/model/state';
-import { describeStep } from '../../core/model/steps';
+import { describeSteps } from '../../core/model/steps';
 import { type EventJournal } from '../journal';
 
 export class ClusterHistory {
@@ -38,11 +37,10 @@ export class ClusterHistory {
     this.#journal.add(this.#cluster, [specAppliedEntry(spec, state)]);
   }
 
-  /** Adds a decision to the journal after its steps have been applied. */
+  /** Adds a decision to the journal after its steps have been applied, unless they are internal. */
   recordDecision({ rule, because, steps }: Decision, view: ClusterView, durationMs: number): void {
-    // Do not record this rule. It fires repeatedly while a standby is down and would flood the
-    // history.
-    if (rule === STORE_PRIMARY_LSN_RULE_ID) return;
+    const described = describeSteps(steps);
+    if (described.length === 0) return;
     const { record, now } = view.situation;
     const known = new Set(view.state.events);
     const events = steps.flatMap((step) =>
@@ -52,7 +50,7 @@ export class ClusterHistory {
       at: now,
       term: view.state.term,
       rule,
-      message: `${because}: ${steps.map(describeStep).join(', ')}`,
+      message: `${because}: ${described.join(', ')}`,
       generation: record.generation,
       appliedBy: describeSpecSource(record.source),
     };

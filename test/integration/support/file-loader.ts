@@ -84,7 +84,7 @@ export class FileLoader {
         database: 'app',
         isDatabaseChosen: false,
       },
-      ...{ replace: true, keepsOwners: true, allowsSuperusers: false },
+      ...{ cluster: 'orders', replace: true, keepsOwners: true, allowsSuperusers: false },
       note: (note: string) => void this.notes.push(note),
     };
   }

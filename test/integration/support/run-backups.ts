@@ -56,6 +56,7 @@ async function carryOut(
       };
       const onProgress = (): void => undefined;
       await loadDump(load, {
+        cluster: 'orders',
         catalogue,
         machine,
         binDirectory,

@@ -29,7 +29,7 @@ const STEADY_MS = 12_000;
 /** A prediction cannot account for a failed manager until Swarm has marked it as down. */
 const NODE_DOWN_MS = 25_000;
 const GAP_MS = 1_000;
-const ADVICE = /pgswarm promote \S+ SERVER((?: --[a-z-]+)*)/;
+const ADVICE = /pgswarm promote \S+ (?:SERVER|\w+(?= --))((?: --[a-z-]+)*)/;
 
 export class Progress {
   readonly #world: World;

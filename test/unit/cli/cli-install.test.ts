@@ -65,6 +65,18 @@ describe('pgswarm install and upgrade', () => {
 
   const calls = (): readonly string[] => docker.requests.map(({ call }) => call);
 
+  it("limits the operators' logs if Docker's default driver has no limit", async () => {
+    await pgswarm('install');
+    expect(docker.spec?.TaskTemplate['LogDriver']).to.equal(undefined);
+    docker.logDriver = 'json-file';
+    await pgswarm('install --log-level debug');
+    expect(docker.spec?.TaskTemplate['LogDriver']).to.deep.equal({
+      Name: 'json-file',
+      Options: { 'max-size': '20m', 'max-file': '5' },
+    });
+    expect(await pgswarm('install')).to.include('No changes were made');
+  });
+
   it('does not replace the operators while a server is older than 0.5.0', async () => {
     await pgswarm('install');
     const old = withReport(running(), 'pg2', { protocol: 18 });

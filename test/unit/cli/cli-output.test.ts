@@ -74,7 +74,9 @@ describe('CLI output', () => {
     for (const line of ['status orders', 'status', 'why orders', 'simulate orders --lose n1']) {
       it(`pgswarm ${line} fits ${columns} columns`, async () => {
         setTerminalWidth(columns);
-        expect(longest(await run(line))).to.be.at.most(columns);
+        // A command is left for the terminal to wrap, so that it can be copied.
+        const text = (await run(line)).replaceAll(/^ *pgswarm( [\w-]+)+$/gm, '');
+        expect(longest(text)).to.be.at.most(columns);
       });
     }
   }

@@ -3,7 +3,7 @@ import { connect, type AddressInfo } from 'node:net';
 import { Duplex } from 'node:stream';
 import { expect } from 'chai';
 import { createDockerStreamDemuxer } from '../../../src/adapters/frames';
-import { formatLogLine, createLineSplitter } from '../../../src/cli/text/log-lines';
+import { formatLogLine } from '../../../src/cli/text/log-lines';
 import { getJson } from '../../../src/cli/operator/client';
 import { plainTextStyler } from '../../../src/cli/text/output';
 import { failureOf } from '../../support/failure';
@@ -29,14 +29,6 @@ describe('Docker stream frames', () => {
 });
 
 describe('log lines', () => {
-  it('are split correctly even if a chunk ends inside a character', () => {
-    const found: string[] = [];
-    const lines = createLineSplitter((line) => found.push(line));
-    for (const byte of Buffer.from('grün\nblau')) lines.push(Buffer.from([byte]));
-    lines.flush();
-    expect(found).to.deep.equal(['grün', 'blau']);
-  });
-
   for (const [name, line, expected] of [
     [
       'a pgswarm line without its constant fields',

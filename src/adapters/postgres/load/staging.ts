@@ -61,6 +61,7 @@ import { formatCount } from '../../../core/base/plural';
 
 export interface StagingOptions {
   readonly runner: ClientRunner;
+  readonly cluster: string;
   /** Distinguishes this load's databases from those of others. */
   readonly id: string;
   /** The owner of a new database, unless the file names one. */
@@ -390,7 +391,7 @@ export class Staging {
       kept = kept.filter((name) => !this.#names.includes(name));
       if (kept.length === 0) return;
       this.#options.note(
-        `The previous contents are kept for a day as ${kept.join(', ')}. To return to them, run: pgswarm load CLUSTER ${kept[0] ?? ''} --undo`,
+        `The previous contents are kept for a day as ${kept.join(', ')}. To return to them, run: pgswarm load ${this.#options.cluster} ${kept[0] ?? ''} --undo`,
       );
     } catch (error) {
       if (kept.length === 0) throw error;

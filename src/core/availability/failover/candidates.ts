@@ -89,6 +89,16 @@ export function evaluateFailoverCandidates(view: ClusterView): CandidateEvaluati
   return { eligible, rejected, knownLsn, answers };
 }
 
+/**
+ * Returns the server to name in a suggested `pgswarm promote`. If there are several standbys and each
+ * could lose data, the choice is left to the user.
+ */
+export function suggestSuccessor(view: ClusterView): string {
+  const [only, ...more] = view.servers.filter((each) => each !== view.primary);
+  const best = more.length === 0 ? only : evaluateFailoverCandidates(view).eligible[0]?.server;
+  return best?.name ?? 'SERVER';
+}
+
 /** A standby that has just been made a delayed one counts once it has read all of its WAL. */
 const isWitness = ({ name, spec, asStandby }: ServerView, { state }: ClusterView): boolean =>
   (!hasDelayedReplay(spec) || (asStandby?.receivedLsn != null && asStandby.isWarm !== true)) &&

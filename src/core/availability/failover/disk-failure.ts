@@ -3,7 +3,7 @@ import { usesSharedStorage } from '../../swarm/storage/shared-storage';
 import { type ClusterView, type ServerView } from '../../model/situation';
 import { formatDuration } from '../../base/quantities';
 import { type DiskHealth } from '../../model/types/storage';
-import { evaluateFailoverCandidates } from './candidates';
+import { suggestSuccessor, evaluateFailoverCandidates } from './candidates';
 
 /** If a failover could lose commits, a failing disk is given this long to recover. */
 const ASYNC_ERROR_TIMEOUT_MS = 10_000;
@@ -15,7 +15,7 @@ const ASYNC_ERROR_TIMEOUT_MS = 10_000;
 export function findDiskFailoverBlocker(view: ClusterView, fault: DiskHealth): string | null {
   const { spec, state, servers } = view;
   if (servers.length === 1) return 'the cluster has no standby';
-  const forced = `. If the disk does not recover, power off its node, then run: pgswarm promote ${spec.cluster} SERVER --accept-data-loss --primary-is-dead`;
+  const forced = `. If the disk does not recover, power off its node, then run: pgswarm promote ${spec.cluster} ${suggestSuccessor(view)} --accept-data-loss --primary-is-dead`;
   // Processes that are blocked on disk I/O cannot exit, so lease expiry is the only proof that the
   // primary has been fenced.
   if (spec.failover.mode === 'manual' || state.contract === null) {

@@ -12,7 +12,7 @@ import {
   isLeaseExpired,
   isPrimaryNodeDown,
 } from './primary-failure';
-import { evaluateFailoverCandidates } from './candidates';
+import { evaluateFailoverCandidates, suggestSuccessor } from './candidates';
 import { describeUnusableData, isUnableToStart } from './unusable-data';
 
 /**
@@ -47,12 +47,12 @@ export function describeForcedPromotion(view: ClusterView): string {
   const name = state.primary ?? 'the primary';
   // Not even a forced promotion starts a fenced server.
   if (servers.every((each) => each === primary || state.fenced.includes(each.name))) {
-    return `. If ${name} does not return, allow a failover with: pgswarm unfence ${spec.cluster} SERVER`;
+    return `. If ${name} does not return, allow a failover with: pgswarm unfence ${spec.cluster} ${state.fenced.find((each) => each !== name) ?? ''}`;
   }
   if (servers.every((each) => each === primary || describeUnusableData(each) !== null)) {
     return `. No other server has usable data. If ${name} does not recover, run: pgswarm restore ${spec.cluster} --latest`;
   }
-  const command = `pgswarm promote ${spec.cluster} SERVER --accept-data-loss`;
+  const command = `pgswarm promote ${spec.cluster} ${suggestSuccessor(view)} --accept-data-loss`;
   const needsRestore =
     primary?.report != null &&
     !usesSharedStorage(view) &&
@@ -85,7 +85,7 @@ function formatDeadPrimaryCommand(view: ClusterView): string {
     });
     return eligible.length > 0 || rejected.some(({ isTransient }) => isTransient);
   });
-  return `pgswarm promote ${spec.cluster} SERVER --primary-is-dead${isSufficient ? '' : ' --accept-data-loss'}`;
+  return `pgswarm promote ${spec.cluster} ${suggestSuccessor(view)} --primary-is-dead${isSufficient ? '' : ' --accept-data-loss'}`;
 }
 
 /**

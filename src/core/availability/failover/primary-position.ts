@@ -25,8 +25,6 @@ import { findPendingPromotion } from './pending-promotion';
  * the manual depends on this value.
  */
 const POSITION_WRITE_INTERVAL_MS = 30_000;
-/** The ID of the rule that stores the primary's WAL position. */
-export const STORE_PRIMARY_LSN_RULE_ID = 'primary-position-store';
 
 /** Returns the highest primary LSN that this operator leader has observed in the current term. */
 export function observedPrimaryLsn({ situation, state }: ClusterView): Lsn | null {

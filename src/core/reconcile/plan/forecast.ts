@@ -10,7 +10,7 @@ import { buildSwitchoverWarnings } from '../../availability/replication/subscrib
 import { INITIAL_REPORT_GRACE_MS, type ClusterSnapshot } from '../../model/situation';
 import { buildClusterView } from '../build-view';
 import { type LastRoleChange } from '../../model/state';
-import { describeStep } from '../../model/steps';
+import { describeSteps } from '../../model/steps';
 import { describeUpgradeImpact } from '../../migration/major-upgrade/status';
 import { describeBlockedCommits } from '../../availability/restarts/rollout';
 
@@ -48,10 +48,8 @@ export function planReconciliation(situation: ClusterSnapshot): ReconciliationPl
   let now = withoutGracePeriod(withoutImageChecks(situation));
   for (let round = 0; round < ROUNDS_MAX; round += 1) {
     const decision = decide(now);
+    for (const text of describeSteps(decision.steps)) lines.push({ rule: decision.rule, text });
     for (const step of decision.steps) {
-      if (!['members-record', 'retention-count'].includes(decision.rule)) {
-        lines.push({ rule: decision.rule, text: describeStep(step) });
-      }
       if (step.kind === 'update-service' && step.service.isEndpoint !== true) {
         for (const pause of describePause(now, step.service.server, RESTART_GAP)) pauses.add(pause);
       }

@@ -3,10 +3,7 @@
  * leader reject a lagging standby even if it never hears from the primary. The rules record no
  * events, to avoid displacing more important ones from the history.
  */
-import {
-  findPrimaryPositionToStore,
-  STORE_PRIMARY_LSN_RULE_ID,
-} from '../../availability/failover/primary-position';
+import { findPrimaryPositionToStore } from '../../availability/failover/primary-position';
 import { type PrimaryPosition } from '../../model/state';
 import { findSynchronizedSlotsToStore } from '../../availability/replication/subscribers';
 import { type ClusterView } from '../../model/situation';
@@ -21,7 +18,7 @@ const canStore = ({ state: { paused, change } }: ClusterView): boolean =>
 
 export const failoverEligibilityRules: readonly Rule[] = [
   rule<Omit<PrimaryPosition, 'term'>>({
-    id: STORE_PRIMARY_LSN_RULE_ID,
+    id: 'primary-position-store',
     about:
       "Stores the primary's WAL position, at most every 30 seconds, while a standby's lag is unknown or exceeds `failover.maxLag`. With synchronous replication, also stores the positions that the standbys have confirmed.",
     when: (view) => (canStore(view) ? findPrimaryPositionToStore(view) : null),

@@ -29,7 +29,7 @@ import { rule, type Rule } from './rule';
 import { isAwaitingImage } from '../../swarm/services/image-checks';
 import { findStartObstacle } from '../../swarm/services/start-obstacle';
 import { type Reason } from '../../base/reasons';
-import { findTaskError, listTaskDifferences } from '../../swarm/services/tasks';
+import { findNewestTask, findTaskError, listTaskDifferences } from '../../swarm/services/tasks';
 import { type FailedCondition } from '../../model/condition-result';
 
 const notReady = (reason: Reason): FailedCondition => ({ type: 'EndpointReady', reason });
@@ -152,10 +152,7 @@ function drifts(view: ClusterView, mustWait = isAwaitingProxySupport(view)): rea
 }
 
 const taskOf = ({ swarm }: ClusterView, { name }: DesiredService): ObservedTask | undefined =>
-  swarm?.tasks
-    .filter(({ service }) => service === name)
-    .toSorted((a, b) => a.createdAt.localeCompare(b.createdAt))
-    .at(-1);
+  findNewestTask(swarm?.tasks.filter(({ service }) => service === name) ?? []) ?? undefined;
 
 const isRunning = (task: ObservedTask | undefined): boolean => task?.state === 'running';
 

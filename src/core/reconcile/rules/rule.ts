@@ -101,7 +101,7 @@ export interface StateUpdate {
   readonly summary: string;
   /**
    * The event message for the cluster history. Null records no event and does not advance the term
-   * history, which suits only routine updates within a term.
+   * history, which suits only routine updates within a term. Users then do not see the step.
    */
   readonly message: string | null;
 }
@@ -111,7 +111,10 @@ function recordStep(
   { next, summary, message }: StateUpdate,
   view: ClusterView,
 ): WriteStateRecordStep {
-  if (message === null) return { kind: 'record', summary, next };
+  if (message === null) {
+    const isInternal = next.events === view.state.events;
+    return { kind: 'record', summary, next, ...(isInternal && { isInternal }) };
+  }
   const { record, now } = view.situation;
   const event = {
     at: now,

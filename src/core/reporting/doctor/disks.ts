@@ -2,6 +2,8 @@
 import { describeVolumeSpace, classifyVolumeSpace } from '../../model/disk-space';
 import { type ContainerLogConfig, type DiagnosticData } from './diagnostics';
 import { joinWithAnd, type DoctorFinding } from '../../model/doctor-finding';
+import { type ClusterView } from '../../model/situation';
+import { type VolumeSpace } from '../../model/types/storage';
 
 /** Docker's default logging driver, which has no size limit unless one is configured. */
 const DEFAULT_LOG_DRIVER = 'json-file';
@@ -42,13 +44,27 @@ export function checkDiskSpace({
   const disk = machine?.disk ?? null;
   if (disk === null) return [];
   const space = classifyVolumeSpace({ ...disk, bytesPerSecond: null }, 'ample');
-  if (space.stage === 'ample') return [];
+  return checkSpace(`The disk that holds ${disk.folder} on ${engine.hostname}`, space);
+}
+
+export const checkServerDisks = ({ spec, servers }: ClusterView): DoctorFinding[] =>
+  servers.flatMap(({ name, nodeName, report }) => {
+    const owner = `of server ${name} in cluster ${spec.cluster}`;
+    return [
+      ...checkSpace(`The data volume ${owner}`, report?.dataVolume),
+      ...checkSpace(`The archive volume ${owner}`, report?.archive?.room),
+      ...checkSpace(`Docker's disk on ${nodeName ?? `the node ${owner}`}`, report?.dockerDisk),
+    ];
+  });
+
+function checkSpace(subject: string, space: VolumeSpace | null | undefined): DoctorFinding[] {
+  if (space == null || space.stage === 'ample') return [];
   return [
     {
       severity: space.stage === 'full' ? 'error' : 'warning',
       code: 'DiskFilling',
-      what: `The disk that holds ${disk.folder} on ${engine.hostname} is filling up: ${describeVolumeSpace(space)}.`,
-      why: 'Volumes are stored on this disk by default. pgswarm will block writes before PostgreSQL runs out of space for WAL.',
+      what: `${subject} is ${space.stage === 'full' ? 'full' : 'filling up'}: ${describeVolumeSpace(space)}.`,
+      why: "Volumes are stored on Docker's disk by default. pgswarm blocks writes before PostgreSQL runs out of space for WAL.",
       remedy: "Free up disk space. Run `docker system df` to see Docker's disk usage.",
     },
   ];

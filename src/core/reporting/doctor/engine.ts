@@ -1,7 +1,6 @@
 /** Checks the Swarm membership and configuration of the connected Docker daemon. */
 import { type EngineDiagnostics, type DiagnosticData } from './diagnostics';
 import { joinWithAnd, type DoctorFinding } from '../../model/doctor-finding';
-import { type Reason } from '../../base/reasons';
 
 /** The first Docker Engine release that supports API version 1.41. */
 export const MIN_DOCKER_VERSION = '20.10';
@@ -14,65 +13,61 @@ export const createDockerUnreachableFinding = (because: string): DoctorFinding =
   why: because,
   // Docker returns this error if it does not support the requested API version.
   remedy: /client version \S+ is too new/.test(because)
-    ? `Update Docker: pgswarm needs ${MIN_DOCKER_VERSION} or later.`
+    ? `Update Docker. pgswarm needs ${MIN_DOCKER_VERSION} or later.`
     : null,
 });
 
 /** Returns a finding if the Swarm cannot be queried through this daemon, and null otherwise. */
 export function checkSwarmMembership(engine: EngineDiagnostics): DoctorFinding | null {
   const { hostname, swarmState, isManager, swarmError, managers } = engine;
-  const errorFinding = (
-    code: Reason,
-    what: string,
-    why: string,
-    remedy: string,
-  ): DoctorFinding => ({
-    severity: 'error',
-    code,
-    what,
-    why,
-    remedy,
-  });
   if (swarmState === 'locked') {
-    return errorFinding(
-      'SwarmLocked',
-      `The Swarm is locked on ${hostname}.`,
-      'With autolock enabled, a restarted manager cannot rejoin the Swarm until it is unlocked.',
-      'Run `docker swarm unlock`. To get the key, run `docker swarm unlock-key` on another manager.',
-    );
+    return {
+      severity: 'error',
+      code: 'SwarmLocked',
+      what: `The Swarm is locked on ${hostname}.`,
+      why: 'With autolock enabled, a restarted manager cannot rejoin the Swarm until it is unlocked.',
+      remedy:
+        'Run `docker swarm unlock`. To get the key, run `docker swarm unlock-key` on another manager.',
+    };
   }
   if (swarmState === 'pending' || swarmState === 'error') {
-    return errorFinding(
-      'SwarmNotJoined',
-      `${hostname} is not an active Swarm member: its state is ${swarmState}${swarmError === null ? '' : ` (${swarmError})`}.`,
-      'pgswarm stores all of its state in the Swarm.',
-      'Check the Docker daemon log on this node, or connect to a different manager.',
-    );
+    return {
+      severity: 'error',
+      code: 'SwarmNotJoined',
+      what: `${hostname} is not an active Swarm member: its state is ${swarmState}${swarmError === null ? '' : ` (${swarmError})`}.`,
+      why: 'pgswarm stores all of its state in the Swarm.',
+      remedy: 'Check the Docker daemon log on this node, or connect to a different manager.',
+    };
   }
   if (swarmState !== 'active') {
-    return errorFinding(
-      'SwarmInactive',
-      `${hostname} is not in a Swarm.`,
-      'pgswarm runs as Swarm services and stores all of its state in the Swarm.',
-      'Run `docker swarm init` on the first machine, then run the join command that it prints on the other machines.',
-    );
+    return {
+      severity: 'error',
+      code: 'SwarmInactive',
+      what: `${hostname} is not in a Swarm.`,
+      why: 'pgswarm runs as Swarm services and stores all of its state in the Swarm.',
+      remedy:
+        'Run `docker swarm init` on the first machine, then run the join command that it prints on the other machines.',
+    };
   }
   if (!isManager) {
     const known = managers.length === 0 ? '' : ` (${joinWithAnd(managers)})`;
-    return errorFinding(
-      'NotManager',
-      `${hostname} is a Swarm worker, not a manager.`,
-      'Only managers serve the Swarm API and run operators.',
-      `Set DOCKER_HOST to a manager${known}, or run \`docker node promote ${hostname}\` on a manager.`,
-    );
+    return {
+      severity: 'error',
+      code: 'NotManager',
+      what: `${hostname} is a Swarm worker, not a manager.`,
+      why: 'Only managers serve the Swarm API and run operators.',
+      remedy: `Set DOCKER_HOST to a manager${known}, or run \`docker node promote ${hostname}\` on a manager.`,
+    };
   }
   if (swarmError !== null) {
-    return errorFinding(
-      'SwarmWithoutLeader',
-      `Could not read the Swarm state on ${hostname}: ${swarmError}`,
-      'Swarm requires a majority of its managers to be available. Without quorum, pgswarm cannot apply changes or perform a failover.',
-      'Start the managers that are down. If they are permanently lost, run `docker swarm init --force-new-cluster` on a surviving manager, and then restart Docker on it.',
-    );
+    return {
+      severity: 'error',
+      code: 'SwarmWithoutLeader',
+      what: `Could not read the Swarm state on ${hostname}: ${swarmError}`,
+      why: 'Swarm requires a majority of its managers to be available. Without quorum, pgswarm cannot apply changes or perform a failover.',
+      remedy:
+        'Start the managers that are down. If they are permanently lost, run `docker swarm init --force-new-cluster` on a surviving manager, and then restart Docker on it.',
+    };
   }
   return null;
 }

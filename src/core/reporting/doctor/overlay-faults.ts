@@ -39,7 +39,7 @@ const TEXTS: Readonly<Record<LinkFailure, { readonly lost: string; readonly reme
   'small-only': {
     lost: 'full-size packets',
     remedy:
-      'Check the MTU between these nodes. If it is below 1500, set it with `pgswarm install --mtu` and with `network.mtu` in each cluster file.',
+      'Check the MTU between these nodes. If it is below 1500, set it with `pgswarm install --mtu BYTES` and with `network.mtu` in each cluster file.',
   },
 };
 

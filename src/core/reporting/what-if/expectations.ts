@@ -240,7 +240,7 @@ function caveatOf(
   const { primary, cluster, failover } = spec;
   if (successors.length === 0) return `no standby is eligible to replace ${primary}`;
   if (failover.mode === 'manual') {
-    return `automatic failover is disabled (failover.mode is manual). To promote a standby, run: pgswarm promote ${cluster} SERVER`;
+    return `automatic failover is disabled (failover.mode is manual). To promote a standby, run: pgswarm promote ${cluster} ${successors[0]?.name ?? ''}`;
   }
   if (hasCandidateOnOtherNode) return null;
   return `all failover candidates are on the same node as ${primary}, so none can take over if that node fails`;

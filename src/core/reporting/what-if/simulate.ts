@@ -17,7 +17,7 @@ import {
 } from '../../model/protocol';
 import { type ServerView, type ClusterSnapshot, type ClusterView } from '../../model/situation';
 import { buildClusterView } from '../../reconcile/build-view';
-import { describeStep } from '../../model/steps';
+import { describeSteps } from '../../model/steps';
 import { type FailureTargets } from './failure-targets';
 import { getConfirmedLsns } from '../../availability/failover/primary-position';
 import { along } from '../../postgres/position';
@@ -59,10 +59,8 @@ export function simulateFailure(
   for (;;) {
     if (now.state?.term === situation.state?.term) election = now;
     const decision = decide(withoutImageChecks(now));
-    if (decision.steps.length > 0) {
-      const does = decision.steps.map(describeStep);
-      decisions.push({ rule: decision.rule, because: decision.because, does });
-    }
+    const does = describeSteps(decision.steps);
+    if (does.length > 0) decisions.push({ rule: decision.rule, because: decision.because, does });
     if (now.nowMs >= endMs || isOver(situation, now))
       return { decisions, election, end: now, decision };
     now = advanceTime(afterInstances(afterDecision(now, decision), lost));

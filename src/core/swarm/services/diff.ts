@@ -4,7 +4,7 @@
  * and user additions are ignored. Both specs are first flattened into `path → value` pairs, called
  * facts.
  */
-import { isReservedServiceSetting } from './user-settings';
+import { isReservedServiceSetting, MANAGED_SETTINGS_LABEL } from './user-settings';
 import { type DesiredServiceSpec } from '../../model/steps';
 
 /** Known network IDs by name. Docker reports a service's networks by ID. */
@@ -19,8 +19,10 @@ export function diffServiceSpec(
   actual: unknown,
   networkIds: NetworkIds = {},
 ): readonly string[] {
-  const wanted = flattenToFacts(desired, ROOT, networkIds);
-  const found = new Map(flattenToFacts(actual, ROOT, networkIds).map((fact) => [fact.path, fact]));
+  const factsOf = (spec: unknown): readonly Fact[] =>
+    flattenToFacts(spec, ROOT, networkIds).flatMap(expandManagedSettings);
+  const wanted = factsOf(desired);
+  const found = new Map(factsOf(actual).map((fact) => [fact.path, fact]));
   const wantedPaths = new Set(wanted.map(({ path }) => path));
   const changed = wanted
     // Report a missing mount as a single difference instead of listing each of its fields.
@@ -33,12 +35,21 @@ export function diffServiceSpec(
   return [...changed, ...others].toSorted();
 }
 
+/** Replaces the label that lists the optional fields of the spec with one fact for each field. */
+const expandManagedSettings = (fact: Fact): readonly Fact[] =>
+  fact.path === `label ${MANAGED_SETTINGS_LABEL}`
+    ? fact.value.split(' ').map((name) => ({ ...fact, path: `${SETTING} ${name}`, value: '' }))
+    : [fact];
+
+const SETTING = 'setting';
+
 /**
  * Whether a setting should be removed from the service. Extra log driver options are removed only
  * if the spec sets the log driver.
  */
 const isUnwanted = (path: string, wantedPaths: ReadonlySet<string>): boolean =>
   isReservedServiceSetting(path) ||
+  path.startsWith(`${SETTING} `) ||
   (path.startsWith(`${LOG_DRIVER} `) && wantedPaths.has(LOG_DRIVER));
 
 const LOG_DRIVER = 'log driver';

@@ -140,14 +140,16 @@ function withoutPreviousSpecSettings(actual: DesiredServiceSpec): Fields {
   };
 }
 
+export type LoggedService = Readonly<Record<'TaskTemplate', Fields>>;
+
 /**
  * Enables log rotation unless a log driver is configured. By default, Docker's logs grow without
  * limit on the same disk as the volumes. Apply this only to a service that is being created or
  * updated anyway.
  */
-export function withLogRotation(spec: DesiredServiceSpec): DesiredServiceSpec {
+export function withLogRotation<T extends LoggedService>(spec: T): T {
   const { TaskTemplate: template } = spec;
-  if (template.LogDriver !== undefined) return spec;
+  if (template['LogDriver'] !== undefined) return spec;
   return { ...spec, TaskTemplate: { ...template, LogDriver: DEFAULT_LOG_CONFIG } };
 }
 

@@ -1122,7 +1122,7 @@ describe('failover', () => {
       const situation = withState(trio, { fenced });
       return describeForcedPromotion(buildClusterView(situation, situation.state!));
     };
-    expect(advise(['pg2', 'pg3'])).to.match(/: pgswarm unfence \w+ SERVER$/);
+    expect(advise(['pg2', 'pg3'])).to.match(/: pgswarm unfence \w+ pg2$/);
     expect(advise(['pg3'])).to.include('--accept-data-loss');
   });
 

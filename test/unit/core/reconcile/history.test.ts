@@ -176,6 +176,17 @@ describe('history recorded by the operator leader', () => {
   };
   beforeEach(() => void kept.splice(0));
 
+  it('omits bookkeeping', () => {
+    const { pair } = switchover();
+    const load = { id: 'l1', by: 'ada', hasBegun: true };
+    const loading = { ...pair, state: { ...pair.state!, fileLoads: [load] } };
+    const decision = decide(loading);
+    expect(decision.rule).to.equal('file-load-check');
+    const view = buildClusterView(loading, loading.state);
+    new ClusterHistory('orders', journal).recordDecision(decision, view, 12);
+    expect(kept).to.deep.equal([]);
+  });
+
   it('includes each decision with its evidence, duration and spec author', () => {
     const { asked } = switchover();
     const history = new ClusterHistory('orders', journal);

@@ -130,7 +130,7 @@ describe('an edit after a failover', () => {
     const swarm = await world(withState({ ...failedOver, record }, { override }));
     const text = await pgswarm(swarm, 'plan -f FILE', { switchover: { timeout: '20s' } });
     expect(text).to.include('The change will take effect as soon as it is applied.');
-    expect(text).to.match(/will still differ from the file:\s+pg2 is the primary instead of pg1/);
+    expect(text).to.match(/will still report:\s+pg2 is the primary instead of pg1/);
   });
 });
 

@@ -227,7 +227,7 @@ describe('doctor', () => {
         that: 'is out of disk space',
         seen: disk(0.5),
         says: [
-          'error: The disk that holds /var/lib/docker on n1 is filling up: 512MB of 100GB free.',
+          'error: The disk that holds /var/lib/docker on n1 is full: 512MB of 100GB free.',
         ],
       },
       {

@@ -142,7 +142,9 @@ describe('user-defined service settings', () => {
       Reservations: { NanoCPUs: 0, MemoryBytes: 0 },
     });
     expect(diffServiceSpec(serviceSpec(), after)).to.deep.equal([
-      'label dev.pgswarm.from-spec not in the spec',
+      'setting logging not in the spec',
+      'setting resources not in the spec',
+      'setting ulimits.nofile not in the spec',
     ]);
     const without = mergeUserSettings(serviceSpec(), after);
     expect(without.TaskTemplate).not.to.have.any.keys('Resources', 'LogDriver');
