@@ -6,7 +6,7 @@ import {
   renderEmptyState,
   renderClusterNotFound,
 } from './clusters.mjs';
-import { listFailedConditions, renderConditions, renderProblems } from './conditions.mjs';
+import { listAlarms, renderConditions, renderProblems } from './conditions.mjs';
 import { h, renderIcon, patchElement } from './dom.mjs';
 import { renderEvents } from './events.mjs';
 import { formatTime } from './format.mjs';
@@ -52,7 +52,7 @@ function renderOverview(overview) {
 function formatTitle(cluster) {
   if (cluster === null) return 'pgswarm';
   const phase = cluster.phase === 'Ready' ? '' : ` · ${cluster.phase}`;
-  const count = listFailedConditions(cluster.conditions).length;
+  const count = listAlarms(cluster).length;
   return `${count === 0 ? '' : `(${count}) `}${cluster.cluster}${phase} · pgswarm`;
 }
 

@@ -6,19 +6,31 @@
 import { h, renderIcon, renderMessage, renderTime } from './dom.mjs';
 import { formatDuration } from './format.mjs';
 
-/** @param {readonly Condition[]} conditions */
-export const listFailedConditions = (conditions) =>
-  conditions.filter(({ status }) => status === 'False');
+/**
+ * Lists the conditions that are cause for alarm. Those with the same text are listed once.
+ * @param {ClusterDetail} cluster
+ */
+export function listAlarms({ conditions, headlines, inProgress = [] }) {
+  const failed = conditions.filter(
+    (each) => each.status === 'False' && !inProgress.includes(each.reason),
+  );
+  const texts = failed.map(({ type, message }) => `${headlines[type]} ${message}`);
+  return failed.filter((_, index) => texts.indexOf(texts[index] ?? '') === index);
+}
 
 /**
- * Renders the failed conditions and warnings, or returns null if there are none.
+ * Renders the failed conditions, warnings and normal progress, or returns null if there are none.
  * @param {ClusterDetail} cluster
  * @param {number} nowMs
  */
 export function renderProblems(cluster, nowMs) {
-  const { conditions, warnings } = cluster;
-  const problems = listFailedConditions(conditions);
-  if (problems.length + warnings.length === 0) return null;
+  const { conditions, inProgress = [], decision } = cluster;
+  const problems = listAlarms(cluster);
+  const warnings = cluster.warnings.filter(({ reason }) => !inProgress.includes(reason));
+  const progress = [...conditions, ...cluster.warnings]
+    .filter(({ reason, message }) => inProgress.includes(reason) && message !== decision.because)
+    .map(({ message }) => message);
+  if (problems.length + warnings.length + progress.length === 0) return null;
   // One unavailable server affects many conditions. They share an entry so that the cause stands out.
   const unknown = problems.filter(({ reason }) => reason === 'ServerUnavailable');
   const failed = problems.filter((each) => !unknown.includes(each));
@@ -35,6 +47,9 @@ export function renderProblems(cluster, nowMs) {
           message: `Could not check these conditions because a server is unavailable: ${unknown.map(({ type }) => formatConditionType(type)).join(', ')}`,
         }),
       ...warnings.map(renderWarning),
+      ...[...new Set(progress)].map((text) =>
+        h('li', { class: 'progress' }, renderIcon('wait'), text),
+      ),
     ),
   );
 }

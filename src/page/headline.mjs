@@ -4,7 +4,6 @@
  * @typedef {import('../core/reporting/status').ClusterPhase} Phase
  * @typedef {import('./dom.mjs').Icon} Icon
  */
-import { listFailedConditions } from './conditions.mjs';
 import { h, renderIcon, renderTime } from './dom.mjs';
 import { formatRelativeTime, formatDowntime, formatBytes } from './format.mjs';
 
@@ -87,39 +86,36 @@ function formatDataLoss({ loss, lostBytes }) {
  * Shows whether the cluster is accepting writes.
  * @param {ClusterDetail} cluster
  */
-export function renderWriteAvailability({ primary, servers, phase, conditions }) {
+export function renderWriteAvailability({ primary, servers, phase, conditions, inProgress = [] }) {
   const server = servers.find(({ name, role }) => name === primary && role === 'primary');
   const ready = conditions.find(({ type }) => type === 'Ready');
-  const canWrite = server !== undefined && ready?.status === 'True';
-  const [tone, text] = canWrite
-    ? [
-        'good',
-        `Accepting writes: the primary is ${server.name} on ${server.node ?? 'an unknown node'}`,
-      ]
-    : phase === 'Creating'
-      ? ['busy', 'Not accepting writes yet: the cluster is being created']
-      : ['bad', 'Not accepting writes'];
-  return h('p', { class: `answer ${tone}` }, renderIcon(canWrite ? 'good' : 'bad'), text);
+  if (server !== undefined && ready?.status === 'True') {
+    const text = `Accepting writes: the primary is ${server.name} on ${server.node ?? 'an unknown node'}`;
+    return h('p', { class: 'answer good' }, renderIcon('good'), text);
+  }
+  const isExpected = ready !== undefined && inProgress.includes(ready.reason);
+  const text = `Not accepting writes${phase === 'Creating' ? ' yet: the cluster is being created' : ''}`;
+  return h(
+    'p',
+    { class: `answer ${isExpected ? 'busy' : 'bad'}` },
+    renderIcon(isExpected ? 'wait' : 'bad'),
+    text,
+  );
 }
 
 /**
  * Renders the operator's current action or reason for waiting, followed by its other findings.
  * @param {ClusterDetail} cluster
  */
-export function renderDecision({
-  decision: { rule, because },
-  steps,
-  findings,
-  change,
-  phase,
-  conditions,
-}) {
-  const isAlreadyShown = (/** @type {string} */ sentence) =>
-    listFailedConditions(conditions).some(({ message }) => message.includes(sentence));
-  const others = findings.filter((each) => !isAlreadyShown(each.because));
+export function renderDecision({ decision, steps, findings, change, phase, conditions }) {
+  const { rule, because } = decision;
+  const failed = conditions.filter(({ status }) => status === 'False');
+  const others = findings.filter(
+    (each) => !failed.some(({ message }) => message.includes(each.because)),
+  );
   const isIdle = rule === 'steady';
   // The operator is also idle when it cannot fix a problem, such as a rejected spec.
-  if (isIdle && listFailedConditions(conditions).length > 0) return null;
+  if (isIdle && failed.length > 0) return null;
   const isBusy = steps.length > 0 || change !== null;
   const [title, tone] = isIdle
     ? ['Idle', 'idle']

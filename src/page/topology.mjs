@@ -21,7 +21,7 @@ export function renderTopology(cluster, nowMs) {
   return h(
     'section',
     {
-      class: 'topology',
+      class: `topology${cluster.inProgress === undefined ? '' : ' in-progress'}`,
       'aria-label': 'Servers and replication',
       'data-standbys': standbys.length,
     },
@@ -160,7 +160,11 @@ function renderReplicationDelay({ replication: status, replayHeldBy }) {
 
 /** @param {ServerStatus} server */
 const renderEligibility = ({ eligible, because }) =>
-  h('span', { class: eligible ? 'yes' : 'no' }, eligible ? 'yes' : `no: ${because}`);
+  h(
+    'span',
+    { class: `promotable ${eligible ? 'yes' : 'no'}` },
+    eligible ? 'yes' : `no: ${because}`,
+  );
 
 /** @type {Readonly<Record<VolumeSpace['stage'], string>>} */
 const STAGE_TONES = { ample: 'good', tight: 'warn', short: 'bad', full: 'bad' };

@@ -264,6 +264,24 @@ describe('the web UI in a browser', function () {
     expect(await bottom('[aria-labelledby=recovery-title]')).to.equal(await bottom('.event-panel'));
   });
 
+  it('shows no alarm while a cluster is being created, and each alarm once if it is stuck', async () => {
+    const stuck = simulateDetails(empty())[0]!;
+    const { record, now } = empty();
+    const creating = simulateDetails({ ...empty(), record: { ...record, appliedAt: now } })[0]!;
+    await open();
+    served.say = () => overviewOf(creating, Date.now());
+    await page.waitForSelector('.progress');
+    expect(await count('.problem')).to.equal(0);
+    expect(await count('.answer.busy')).to.equal(1);
+    expect(await page.title()).to.equal('orders · Creating · pgswarm');
+    if (process.env['SHOT']) await page.screenshot({ path: '/tmp/w/scratch/messages/a.png' });
+    served.say = () => overviewOf(stuck, Date.now());
+    await page.waitForSelector('.problem');
+    const headlines = await texts('.problem strong');
+    expect(headlines.filter((each) => each === 'Cluster is being created')).to.have.length(1);
+    expect(await count('.answer.bad')).to.equal(1);
+  });
+
   it('renders every state from cluster creation to the end of a switchover', async () => {
     const seen = [
       ...simulateDetails(empty()),

@@ -1,6 +1,6 @@
 /**
  * Formats the part of `pgswarm status` that lists failed conditions, conditions that could not be
- * checked, and warnings.
+ * checked, warnings, and normal progress.
  */
 import { getConditionSummary } from '../../core/reporting/conditions/summaries';
 import { AWAITING_EVIDENCE_REASON } from '../../core/reporting/conditions/tracking';
@@ -8,27 +8,36 @@ import { SERVER_UNAVAILABLE_REASON } from '../../core/model/condition-result';
 import { type Condition, type ClusterStatus } from '../../core/reporting/status';
 import { wrapText, type TextStyler } from './output';
 import { formatAge } from './quantity-text';
+import { groupBy } from '../../core/base/group-by';
 
 export function formatConditions(
-  { conditions, warnings }: ClusterStatus,
+  { inProgress = [], ...status }: ClusterStatus,
   now: Date,
   paint: TextStyler,
 ): readonly string[] {
+  const isProblem = ({ reason }: Pick<Condition, 'reason'>): boolean =>
+    !inProgress.includes(reason);
+  const conditions = status.conditions.filter(isProblem);
+  const progress = [...status.conditions, ...status.warnings].filter((each) => !isProblem(each));
   // Collect the conditions that could not be checked. They are shown grouped by cause, because one
   // unavailable server affects many conditions.
   const unknown = conditions.filter(
     ({ reason }) => reason === SERVER_UNAVAILABLE_REASON || reason === AWAITING_EVIDENCE_REASON,
   );
   const failed = conditions.filter((each) => each.status === 'False' && !unknown.includes(each));
+  const alike = groupBy(failed, (each) => getConditionSummary(each) + each.message);
   const labelled = (label: string, text: string): string =>
     wrapText(`${paint('warn', label)}: ${text}`, 2).trimStart();
   return [
-    ...failed.map((each) => formatFailedCondition(each, now, paint)),
+    ...[...alike.values()].flatMap(([first]) =>
+      first ? formatFailedCondition(first, now, paint) : [],
+    ),
     ...[...new Set(unknown.map(({ message }) => message))].map((message) => {
       const types = unknown.filter((each) => each.message === message).map(({ type }) => type);
       return labelled('Could not check', `${types.join(', ')} (${message})`);
     }),
-    ...warnings.map(({ message }) => labelled('Warning', message)),
+    ...status.warnings.filter(isProblem).map(({ message }) => labelled('Warning', message)),
+    ...new Set(progress.map(({ message }) => wrapText(`In progress: ${message}`, 2).trimStart())),
   ];
 }
 

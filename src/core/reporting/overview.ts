@@ -6,7 +6,7 @@ import { type Decision, type RuleFinding } from '../reconcile/decide';
 import { formatOffSiteSummary } from '../backups/off-site/summary';
 import { type ClusterEvent, type ClusterState } from '../model/state';
 import { type ClusterPhase, type ServerStatus, type ClusterStatus } from './status';
-import { describeStep } from '../model/steps';
+import { describeSteps } from '../model/steps';
 import { applicationNetworkName, endpointAlias } from '../base/names';
 import { type ClusterView } from '../model/situation';
 import { isMeasurementFresh } from '../model/evidence';
@@ -27,7 +27,7 @@ export interface ClusterSummary {
   readonly phase: ClusterPhase;
   readonly primary: string | null;
   readonly servers: readonly ServerSummary[];
-  /** The messages of all conditions with status `False` and of all warnings. */
+  /** The messages of all conditions with status `False` and of all warnings, except normal progress. */
   readonly troubles: readonly string[];
 }
 
@@ -66,6 +66,9 @@ export interface ClusterDetail extends ClusterStatus {
 export function buildClusterSummary(name: string, status: ClusterStatus | null): ClusterSummary {
   if (status === null) return { name, phase: 'Creating', primary: null, servers: [], troubles: [] };
   const failed = status.conditions.filter((each) => each.status === 'False');
+  const troubles = [...failed, ...status.warnings].filter(
+    ({ reason }) => status.inProgress?.includes(reason) !== true,
+  );
   return {
     name,
     phase: status.phase,
@@ -79,7 +82,7 @@ export function buildClusterSummary(name: string, status: ClusterStatus | null):
       late,
       lagBytes,
     })),
-    troubles: [...new Set([...failed, ...status.warnings].map(({ message }) => message))],
+    troubles: [...new Set(troubles.map(({ message }) => message))],
   };
 }
 
@@ -95,7 +98,7 @@ export function buildClusterDetail(
     change: change && publishRoleChange(change),
     synchronousStandbys: sync.wanted?.names ?? [],
     offSiteSummary: status.offSite === undefined ? null : formatOffSiteSummary(status.offSite),
-    steps: steps.map(describeStep),
+    steps: describeSteps(steps),
     findings: findings.flatMap((each) =>
       each.rule === rule ? [] : [{ rule: each.rule, because: each.because }],
     ),

@@ -93,6 +93,8 @@ import {
   type PublishedBackupResult,
   type PublishedDataLoss,
 } from './published';
+import { isNormalProgress } from './conditions/progress';
+import { type Reason } from '../base/reasons';
 
 export interface ClusterStatus {
   readonly cluster: string;
@@ -142,6 +144,8 @@ export interface ClusterStatus {
   readonly conditions: readonly Condition[];
   /** The cluster's warnings. */
   readonly warnings: readonly ClusterWarning[];
+  /** The reasons of the conditions and warnings that only reflect normal progress; absent if none. */
+  readonly inProgress?: readonly Reason[];
   /** Addresses (`host:port`) for applications. */
   readonly endpoints: readonly string[];
   /** The routing and load of each endpoint, as sent to the primary; absent if unknown. */
@@ -290,6 +294,10 @@ export function buildClusterStatus(
   const { spec, state } = view;
   const phase = phaseOf(view, conditions);
   const plannedWork = phase === 'Degraded' ? describePlannedWork(view) : null;
+  const warnings = collectWarnings(view);
+  const unmet = conditions.filter(({ status }) => status === 'False');
+  const reasons = new Set([...unmet, ...warnings].map(({ reason }) => reason));
+  const inProgress = [...reasons].filter((reason) => isNormalProgress(reason, view));
   return {
     cluster: spec.cluster,
     generation: view.generation,
@@ -312,7 +320,8 @@ export function buildClusterStatus(
     givenUp: state.losses.filter(({ isDiscarded }) => isDiscarded === true).map(publishDataLoss),
     servers: view.servers.map((server) => serverStatus(view, server)),
     conditions,
-    warnings: collectWarnings(view),
+    warnings,
+    ...(inProgress.length === 0 ? {} : { inProgress }),
     endpoints: endpointsOf(view),
     ...omitUndefined({ endpointStatuses: listEndpointStatuses(view) }),
     lastChange: getReportedLastChange(state),
