@@ -11,9 +11,8 @@ import { formatDuration } from './format.mjs';
  * @param {ClusterDetail} cluster
  */
 export function listAlarms({ conditions, headlines, inProgress = [] }) {
-  const failed = conditions.filter(
-    (each) => each.status === 'False' && !inProgress.includes(each.reason),
-  );
+  const unmet = conditions.filter(({ status }) => status === 'False');
+  const failed = unmet.filter(({ reason }) => !inProgress.includes(reason));
   const texts = failed.map(({ type, message }) => `${headlines[type]} ${message}`);
   return failed.filter((_, index) => texts.indexOf(texts[index] ?? '') === index);
 }
@@ -47,12 +46,13 @@ export function renderProblems(cluster, nowMs) {
           message: `Could not check these conditions because a server is unavailable: ${unknown.map(({ type }) => formatConditionType(type)).join(', ')}`,
         }),
       ...warnings.map(renderWarning),
-      ...[...new Set(progress)].map((text) =>
-        h('li', { class: 'progress' }, renderIcon('wait'), text),
-      ),
+      ...[...new Set(progress)].map(renderProgress),
     ),
   );
 }
+
+/** @param {string} text */
+const renderProgress = (text) => h('li', { class: 'progress' }, renderIcon('wait'), text);
 
 /** @param {{ readonly reason: string, readonly message: string }} warning */
 const renderWarning = ({ reason, message }) =>

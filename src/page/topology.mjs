@@ -117,6 +117,7 @@ function renderServer(server, { isPrimary, lease, nowMs }) {
  */
 function renderServerHeader(server, isPrimary) {
   const { name, role, state, nodeOutage } = server;
+  const text = nodeOutage === undefined ? state : `node ${nodeOutage}`;
   const isHealthy = state === 'running' || isReplicating(server);
   const tone = isHealthy ? 'good' : state === 'unknown' ? 'bad' : 'warn';
   return h(
@@ -125,12 +126,7 @@ function renderServerHeader(server, isPrimary) {
     renderIcon(isPrimary ? 'primary' : 'standby'),
     h('h3', {}, name),
     h('span', { class: 'role' }, isPrimary ? 'primary' : (role ?? 'no role')),
-    h(
-      'span',
-      { class: `state ${tone}` },
-      renderIcon(tone),
-      nodeOutage ? `node ${nodeOutage}` : state,
-    ),
+    h('span', { class: `state ${tone}` }, renderIcon(tone), text),
   );
 }
 
@@ -160,11 +156,7 @@ function renderReplicationDelay({ replication: status, replayHeldBy }) {
 
 /** @param {ServerStatus} server */
 const renderEligibility = ({ eligible, because }) =>
-  h(
-    'span',
-    { class: `promotable ${eligible ? 'yes' : 'no'}` },
-    eligible ? 'yes' : `no: ${because}`,
-  );
+  h('span', { class: eligible ? 'yes' : 'no ineligible' }, eligible ? 'yes' : `no: ${because}`);
 
 /** @type {Readonly<Record<VolumeSpace['stage'], string>>} */
 const STAGE_TONES = { ample: 'good', tight: 'warn', short: 'bad', full: 'bad' };

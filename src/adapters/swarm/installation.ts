@@ -152,11 +152,8 @@ export class InstallationClient {
 
   async create(spec: ServiceSpec, registryAuth: string | null): Promise<void> {
     const body = await withRotation(this.#docker, spec);
-    await this.#docker.post('/services/create', {
-      body,
-      registryAuth,
-      timeoutMs: SERVICE_TIMEOUT_MS,
-    });
+    const options = { body, registryAuth, timeoutMs: SERVICE_TIMEOUT_MS };
+    await this.#docker.post('/services/create', options);
   }
 
   /**

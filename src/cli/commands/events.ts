@@ -65,9 +65,8 @@ async function fetchEntries(
       `Showing only recent events because the full history is unavailable: ${operatorError}`,
     );
   }
-  return entries.filter(
-    ({ rule }) => long === true || output !== undefined || !MINOR_RULES.test(rule),
-  );
+  const showsAll = long === true || output !== undefined;
+  return entries.filter(({ rule }) => showsAll || !MINOR_RULES.test(rule));
 }
 
 function printEntries(

@@ -35,6 +35,7 @@ import { forecastDeletions } from '../../core/reporting/retention-forecast';
 import { describeRoleChangeRisk } from '../../core/reporting/doctor/other-services';
 import { retryDuringElection } from '../election';
 import { warnOfOtherServices } from '../other-services';
+import { type RuleFinding } from '../../core/reconcile/decide';
 
 export interface PlanOptions extends OutputOptions {
   readonly file: readonly string[];
@@ -186,13 +187,11 @@ const isSteady = ({ end }: ReconciliationPlan): boolean =>
 const BLOCKING_CONDITIONS = new Set(['Ready', 'ObjectsReady', 'UpToDate', 'PrimaryAsDeclared']);
 
 /** A primary that differs from the declared one does not hold back other changes. */
+const isBlocking = ({ rule, condition }: RuleFinding): boolean =>
+  rule !== 'primary-diverged' && BLOCKING_CONDITIONS.has(condition?.type ?? '');
+
 const isBlocked = (plan: ReconciliationPlan): boolean =>
-  !isSteady(plan) &&
-  (plan.end.rule === 'paused' ||
-    plan.end.findings.some(
-      ({ rule, condition }) =>
-        rule !== 'primary-diverged' && BLOCKING_CONDITIONS.has(condition?.type ?? ''),
-    ));
+  !isSteady(plan) && (plan.end.rule === 'paused' || plan.end.findings.some(isBlocking));
 
 function headline({ paint }: CliOutput, { outcome, before, record }: SpecProposal): string {
   const name = paint('strong', record.spec.cluster);

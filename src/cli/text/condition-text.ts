@@ -8,15 +8,14 @@ import { SERVER_UNAVAILABLE_REASON } from '../../core/model/condition-result';
 import { type Condition, type ClusterStatus } from '../../core/reporting/status';
 import { wrapText, type TextStyler } from './output';
 import { formatAge } from './quantity-text';
-import { groupBy } from '../../core/base/group-by';
+import { type ClusterWarning } from '../../core/reporting/conditions/warnings';
 
 export function formatConditions(
   { inProgress = [], ...status }: ClusterStatus,
   now: Date,
   paint: TextStyler,
 ): readonly string[] {
-  const isProblem = ({ reason }: Pick<Condition, 'reason'>): boolean =>
-    !inProgress.includes(reason);
+  const isProblem = ({ reason }: ClusterWarning): boolean => !inProgress.includes(reason);
   const conditions = status.conditions.filter(isProblem);
   const progress = [...status.conditions, ...status.warnings].filter((each) => !isProblem(each));
   // Collect the conditions that could not be checked. They are shown grouped by cause, because one
@@ -25,13 +24,12 @@ export function formatConditions(
     ({ reason }) => reason === SERVER_UNAVAILABLE_REASON || reason === AWAITING_EVIDENCE_REASON,
   );
   const failed = conditions.filter((each) => each.status === 'False' && !unknown.includes(each));
-  const alike = groupBy(failed, (each) => getConditionSummary(each) + each.message);
+  const texts = failed.map((each) => getConditionSummary(each) + each.message);
+  const distinct = failed.filter((_, index) => texts.indexOf(texts[index] ?? '') === index);
   const labelled = (label: string, text: string): string =>
     wrapText(`${paint('warn', label)}: ${text}`, 2).trimStart();
   return [
-    ...[...alike.values()].flatMap(([first]) =>
-      first ? formatFailedCondition(first, now, paint) : [],
-    ),
+    ...distinct.map((each) => formatFailedCondition(each, now, paint)),
     ...[...new Set(unknown.map(({ message }) => message))].map((message) => {
       const types = unknown.filter((each) => each.message === message).map(({ type }) => type);
       return labelled('Could not check', `${types.join(', ')} (${message})`);

@@ -137,6 +137,8 @@ function desiredFor(
 
 const DESIRED = new LastResult<DesiredSwarmState>();
 
+const UNKNOWN_NODE = { nodeId: null, nodeName: null, nodeProblem: null, nodeOutage: null };
+
 function serverView(
   situation: ClusterSnapshot,
   state: ClusterState,
@@ -151,18 +153,12 @@ function serverView(
     ...reportFields(situation, spec.name),
     ...serviceFields(serviceName(declared.cluster, spec.name), swarm),
   };
-  if (swarm === null) {
-    return { ...server, nodeId: null, nodeName: null, nodeProblem: null, nodeOutage: null };
-  }
+  if (swarm === null) return { ...server, ...UNKNOWN_NODE };
   const dataNode = declared.sharedStorage === undefined ? findDataNode(server, state, swarm) : null;
-  const choice = chooseNode(server, dataNode, swarm);
-  const node = swarm.nodes.find(({ id }) => id === choice.nodeId);
-  return {
-    ...server,
-    ...choice,
-    nodeName: node?.hostname ?? null,
-    nodeOutage: getNodeOutage(node),
-  };
+  const { nodeId, nodeProblem } = chooseNode(server, dataNode, swarm);
+  const node = swarm.nodes.find(({ id }) => id === nodeId);
+  const nodeName = node?.hostname ?? null;
+  return { ...server, nodeId, nodeName, nodeProblem, nodeOutage: getNodeOutage(node) };
 }
 
 function reportFields(

@@ -65,10 +65,9 @@ export interface ClusterDetail extends ClusterStatus {
 /** Builds a cluster's summary. `status` is null if the cluster has not been observed yet. */
 export function buildClusterSummary(name: string, status: ClusterStatus | null): ClusterSummary {
   if (status === null) return { name, phase: 'Creating', primary: null, servers: [], troubles: [] };
-  const failed = status.conditions.filter((each) => each.status === 'False');
-  const troubles = [...failed, ...status.warnings].filter(
-    ({ reason }) => status.inProgress?.includes(reason) !== true,
-  );
+  const { conditions, warnings, inProgress = [] } = status;
+  const failed = conditions.filter((each) => each.status === 'False');
+  const troubles = [...failed, ...warnings].filter(({ reason }) => !inProgress.includes(reason));
   return {
     name,
     phase: status.phase,

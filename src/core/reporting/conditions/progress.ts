@@ -37,12 +37,8 @@ export function isNormalProgress(reason: Reason, view: ClusterView): boolean {
     (reason === 'FailoverUnavailable' && findTemporaryFailoverObstacle(view) !== null);
   const advanced = state.events.findLast(({ rule }) => ADVANCING.test(rule))?.at;
   const isRecent = (at = ''): boolean => Date.parse(situation.now) - Date.parse(at) < PATIENCE_MS;
-  return (
-    isExpected &&
-    (isRecent(advanced) ||
-      isRecent(situation.record.appliedAt) ||
-      servers.some((server) => wasUpdated(server, view)))
-  );
+  const hasAdvanced = [advanced, situation.record.appliedAt].some(isRecent);
+  return isExpected && (hasAdvanced || servers.some((server) => wasUpdated(server, view)));
 }
 
 const isCopying = ({ report }: ServerView): boolean => report?.busy != null;

@@ -128,13 +128,10 @@ export function runDoctorChecks(examined: DiagnosticResults): readonly DoctorFin
  * Reports checks that had to be skipped. This counts as an error, because the operators and the CLI
  * also rely on the Docker requests that failed.
  */
-export const skippedChecksFinding = (
-  because: string,
-  subjects: readonly string[],
-): DoctorFinding => ({
+export const skippedChecksFinding = (why: string, subjects: readonly string[]): DoctorFinding => ({
   severity: 'error',
   code: 'NotAnswered',
   what: `A Docker request failed, so these checks were skipped: ${joinWithAnd(subjects)}.`,
-  why: because,
+  why,
   remedy: null,
 });

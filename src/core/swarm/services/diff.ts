@@ -38,10 +38,8 @@ export function diffServiceSpec(
 /** Replaces the label that lists the optional fields of the spec with one fact for each field. */
 const expandManagedSettings = (fact: Fact): readonly Fact[] =>
   fact.path === `label ${MANAGED_SETTINGS_LABEL}`
-    ? fact.value.split(' ').map((name) => ({ ...fact, path: `${SETTING} ${name}`, value: '' }))
+    ? fact.value.split(' ').map((name) => ({ ...fact, path: `setting ${name}`, value: '' }))
     : [fact];
-
-const SETTING = 'setting';
 
 /**
  * Whether a setting should be removed from the service. Extra log driver options are removed only
@@ -49,7 +47,7 @@ const SETTING = 'setting';
  */
 const isUnwanted = (path: string, wantedPaths: ReadonlySet<string>): boolean =>
   isReservedServiceSetting(path) ||
-  path.startsWith(`${SETTING} `) ||
+  path.startsWith('setting ') ||
   (path.startsWith(`${LOG_DRIVER} `) && wantedPaths.has(LOG_DRIVER));
 
 const LOG_DRIVER = 'log driver';

@@ -46,8 +46,8 @@ describe('a leader whose primary cannot start and has no peers', () => {
   it('names --primary-is-dead if only another operator could promote a standby', () => {
     const advise = (hearsStandby: boolean): string =>
       describeForcedPromotion(viewOf({ isCutOff: true, hearsStandby }));
-    expect(advise(true)).to.match(/SERVER --accept-data-loss$/);
-    expect(advise(false)).to.match(/SERVER --accept-data-loss --primary-is-dead$/);
+    expect(advise(true)).to.match(/promote orders pg2 --accept-data-loss$/);
+    expect(advise(false)).to.match(/promote orders pg2 --accept-data-loss --primary-is-dead$/);
   });
 });
 

@@ -399,7 +399,7 @@ const CASES: readonly Case[] = [
     situation: later(withReport(answered, 'pg3', null)),
     rule: 'failover-await',
     because:
-      /a response from pg3\. If you are sure that pg1 is down, run: pgswarm promote orders SERVER --primary-is-dead/,
+      /a response from pg3\. If you are sure that pg1 is down, run: pgswarm promote orders pg2 --primary-is-dead/,
   },
   {
     name: 'a standby is unreachable, but the primary needs every promise',
