@@ -274,7 +274,6 @@ describe('the web UI in a browser', function () {
     expect(await count('.problem')).to.equal(0);
     expect(await count('.answer.busy')).to.equal(1);
     expect(await page.title()).to.equal('orders · Creating · pgswarm');
-    if (process.env['SHOT']) await page.screenshot({ path: '/tmp/w/scratch/messages/a.png' });
     served.say = () => overviewOf(stuck, Date.now());
     await page.waitForSelector('.problem');
     const headlines = await texts('.problem strong');

@@ -43,11 +43,13 @@ function findUsageError(line: string): string | null {
   const command = buildProgram(NOOP_CLI_PORTS, () => undefined).commands.find(
     (each) => each.name() === name,
   );
-  if (command === undefined)
+  if (command === undefined) {
     return name === 'operator' || name === 'instance' ? null : 'unknown command';
+  }
   for (const option of command.options) Object.assign(option, { parseArg: undefined });
-  for (const argument of command.registeredArguments)
+  for (const argument of command.registeredArguments) {
     Object.assign(argument, { parseArg: undefined });
+  }
   try {
     command.action(() => undefined).allowExcessArguments(words.includes(VALUE));
     command.parse(words, { from: 'user' });

@@ -61,8 +61,9 @@ export function simulateFailure(
     const decision = decide(withoutImageChecks(now));
     const does = describeSteps(decision.steps);
     if (does.length > 0) decisions.push({ rule: decision.rule, because: decision.because, does });
-    if (now.nowMs >= endMs || isOver(situation, now))
+    if (now.nowMs >= endMs || isOver(situation, now)) {
       return { decisions, election, end: now, decision };
+    }
     now = advanceTime(afterInstances(afterDecision(now, decision), lost));
   }
 }

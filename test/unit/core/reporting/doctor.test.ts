@@ -226,9 +226,7 @@ describe('doctor', () => {
       {
         that: 'is out of disk space',
         seen: disk(0.5),
-        says: [
-          'error: The disk that holds /var/lib/docker on n1 is full: 512MB of 100GB free.',
-        ],
+        says: ['error: The disk that holds /var/lib/docker on n1 is full: 512MB of 100GB free.'],
       },
       {
         that: 'has a reduced MTU',

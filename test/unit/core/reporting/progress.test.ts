@@ -89,8 +89,15 @@ describe('normal progress', () => {
 
   it('becomes an alarm at once if a container cannot start', () => {
     const waiting = awaitingServers();
-    const task = { id: 't1', service: 'pgswarm-orders-pg2', nodeId: 'id-n2', createdAt: waiting.now };
-    const tasks = [{ ...task, state: 'rejected', desiredState: 'shutdown', error: 'No such image' }];
+    const task = {
+      id: 't1',
+      service: 'pgswarm-orders-pg2',
+      nodeId: 'id-n2',
+      createdAt: waiting.now,
+    };
+    const tasks = [
+      { ...task, state: 'rejected', desiredState: 'shutdown', error: 'No such image' },
+    ];
     expect(alarmsOf(withSwarm(waiting, { tasks }))).to.include('Ready AwaitingServers');
   });
 
