@@ -364,9 +364,10 @@ export class LocalState {
     return { logical: { ...found, isDone, problem } };
   }
 
-  #logins(): Pick<Report, 'loginsInData'> {
+  #logins(): Pick<Report, 'loginsInData' | 'checkedOwner'> {
     const { loginsInData, rolesEnsured } = this.#run.values;
-    return loginsInData === null || rolesEnsured === null ? {} : { loginsInData };
+    if (rolesEnsured === null) return {};
+    return { checkedOwner: rolesEnsured.owner, ...(loginsInData && { loginsInData }) };
   }
 
   #declared(): { readonly declared?: DeclaredObjectsReport } {

@@ -22,8 +22,8 @@ export interface RunValues {
   /** Whether a user changed the owner's password. Null until this primary has checked. */
   readonly isPasswordChanged: boolean | null;
   /**
-   * The password rotation state found in the existing database. Null unless the operator has
-   * requested it by setting `inheritedPasswords` to `pending`.
+   * The password rotation state found in the existing database. Null unless
+   * `inheritedPasswords` is `pending` or `logins` is outdated.
    */
   readonly loginsInData: NonNullable<Report['loginsInData']> | null;
   /**

@@ -10,6 +10,7 @@ import {
   buildPasswordSettings,
   recordInheritedLogins,
 } from '../../src/core/reconcile/transitions/inherited-passwords';
+import { selectLaterRotations } from '../../src/core/databases/logins';
 import { type RoleSpec } from '../../src/core/model/spec/spec';
 import { createInitialClusterState, type ClusterState } from '../../src/core/model/state';
 import {
@@ -42,13 +43,14 @@ describe('passwords in existing data', () => {
   let secretsDirectory: string;
   let record: ClusterState;
   let key: string;
+  let owner: string;
 
   async function reconcile(next: ClusterState, shop = SHOP): Promise<RunValues> {
     record = next;
     const settings = {
-      owner: 'app',
+      owner,
       database: 'postgres',
-      roles: [shop],
+      roles: owner === shop.name ? [] : [shop],
       ...buildPasswordSettings(record),
     };
     const values = { assignment: { settings } };
@@ -114,7 +116,11 @@ describe('passwords in existing data', () => {
   });
 
   beforeEach(async () => {
-    server.sql('drop role if exists app_2, shop_2, app, shop');
+    server.sql('drop role if exists app_2, shop_2, web_2, app, shop, web, third');
+    if (verifierOf('pgswarm_replication') !== '') {
+      server.sql('drop owned by pgswarm_replication; drop role pgswarm_replication');
+    }
+    owner = 'app';
     key = 'old';
     await reconcile(FRESH);
   });
@@ -180,5 +186,110 @@ describe('passwords in existing data', () => {
     expect(verifierMatchesPassword(verifierOf('shop'), 'from a secret')).to.equal(true);
     await reconcile(record);
     expectValid('old 0');
+  });
+
+  describe('after a change of the owner', () => {
+    const derived = (role: string, from = 'old', number = 0): string =>
+      deriveRolePassword(Buffer.from(from), role, number);
+    function expectPasswords(expected: Readonly<Record<string, string>>): void {
+      for (const [role, password] of Object.entries(expected)) {
+        expect(verifierMatchesPassword(verifierOf(role), password), role).to.equal(true);
+      }
+    }
+    async function changeOwner(name: string): Promise<RunValues> {
+      owner = name;
+      const { loginsInData } = await reconcile(record);
+      const later = selectLaterRotations(loginsInData ?? {}, record.logins ?? {});
+      return await reconcile({ ...record, logins: { ...record.logins, ...later } });
+    }
+
+    it('differ for every owner, and stay valid when the owner is changed back', async () => {
+      for (const name of ['web', 'third', 'shop', 'app', 'web']) {
+        const { isPasswordChanged, declared } = await changeOwner(name);
+        expect([isPasswordChanged, declared?.passwordsChanged], name).to.deep.equal([false, []]);
+      }
+      expectPasswords({
+        app: 'old',
+        web: derived('web'),
+        third: derived('third'),
+        shop: derived('shop'),
+      });
+      expect(record.logins).to.have.keys('web', 'third', 'shop');
+    });
+
+    it('are reported as unknown while an operator of 0.5.0 does not record them', async () => {
+      owner = 'web';
+      await reconcile(record);
+      expect((await reconcile(record)).isPasswordChanged).to.equal(true);
+      expectPasswords({ app: 'old', web: derived('web') });
+    });
+
+    it('stay valid if 0.5.0 gave both owners the same one', async () => {
+      server.sql(
+        "alter role pgswarm_replication reset pgswarm.first_owner; create role web login password 'old'",
+      );
+      for (const name of ['web', 'app', 'third']) await changeOwner(name);
+      expectPasswords({ app: 'old', web: 'old', third: derived('third') });
+    });
+
+    it('do not revive the revoked password of the first owner', async () => {
+      await rotate();
+      await finish();
+      await changeOwner('web');
+      expectPasswords({ web: derived('web') });
+    });
+
+    it('stay as a user set them, even if the former owner was rotated', async () => {
+      await rotate();
+      server.sql("create role web login password 'mine'");
+      expect((await changeOwner('web')).isPasswordChanged).to.equal(true);
+      expectPasswords({ web: 'mine' });
+    });
+
+    it('can be rotated', async () => {
+      await changeOwner('web');
+      await reconcile(recordPasswordRotation(record, 'web'));
+      expectPasswords({ web: derived('web'), web_2: derived('web', 'old', 1) });
+      await finish();
+      expect(verifierOf('web')).to.equal('');
+    });
+
+    it('ignore an unrelated role with the name of the second login', async () => {
+      server.sql("create role web_2 login password 'mine'");
+      await changeOwner('web');
+      expectPasswords({ web: derived('web'), web_2: 'mine' });
+    });
+
+    for (const [what, newKey, hasFile, isKnown] of [
+      ['with a recovery file', 'old', true, true],
+      ['with the same keys', 'old', false, true],
+      ['with new keys', 'new', false, false],
+    ] as const) {
+      it(`stay valid if the cluster is recreated ${what}`, async () => {
+        await changeOwner('web');
+        const { isPasswordChanged } = await adopt(newKey, hasFile ? record : FRESH);
+        expect([!isPasswordChanged, record.logins?.['web'] !== undefined]).to.deep.equal([
+          isKnown,
+          isKnown,
+        ]);
+        await changeOwner('third');
+        expectPasswords({ app: 'old', web: derived('web'), third: derived('third', newKey) });
+      });
+    }
+
+    it('are replaced in a copy', async () => {
+      await changeOwner('web');
+      key = 'new';
+      expect((await reconcile(FRESH)).isPasswordChanged).to.equal(false);
+      await changeOwner('third');
+      expectPasswords({ web: 'new', third: derived('third', 'new') });
+    });
+
+    it('return with an owner that was dropped', async () => {
+      await changeOwner('web');
+      server.sql('drop role app, web');
+      for (const name of ['web', 'app']) await changeOwner(name);
+      expectPasswords({ app: 'old', web: derived('web') });
+    });
   });
 });

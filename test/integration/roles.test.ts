@@ -8,9 +8,13 @@ import { verifierMatchesPassword } from '../../src/adapters/postgres/scram';
 import { BareServer } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';
 
-const HERE = { replication: 'replication here', owner: 'owner here' };
+const HERE = { replication: 'replication here', owner: 'owner here', laterOwner: 'later here' };
 /** The passwords after a root key rotation, or in a cluster restored from a backup. */
-const ELSEWHERE = { replication: 'replication elsewhere', owner: 'owner elsewhere' };
+const ELSEWHERE = {
+  replication: 'replication elsewhere',
+  owner: 'owner elsewhere',
+  laterOwner: 'later elsewhere',
+};
 const SET_BY_USER = "alter role app password 'a user''s'";
 /** Simulates an older version that did not record which password it had set. */
 const EARLIER = 'alter role pgswarm_replication reset all';

@@ -4,7 +4,11 @@
  * initial password but never overwrites a password set by a user.
  */
 import { ENDPOINT_ROLE, REPLICATION_ROLE } from '../../core/base/names';
-import { LOGIN_DISABLED_MARKER } from '../../core/databases/logins';
+import {
+  LOGIN_DISABLED_MARKER,
+  ROTATION_NUMBER_SETTING,
+  secondLoginName,
+} from '../../core/databases/logins';
 import { type EndpointLogin } from '../keys';
 import { type LocalConnection } from './local-connection';
 import { digestVerifier, verifierMatchesPassword, buildScramVerifier } from './scram';
@@ -26,10 +30,12 @@ export interface DesiredRoles {
   readonly passwords: {
     readonly replication: string;
     /**
-     * The owner's password, or null to leave the role unchanged because `pgswarm password` manages
-     * it.
+     * The password of the first owner under the current keys. It does not depend on the role's name.
+     * Null leaves the password unchanged, because it is managed through the `logins` setting.
      */
     readonly owner: string | null;
+    /** The password for any later owner, which is derived from its name. */
+    readonly laterOwner: string;
   };
   /**
    * If true, the owner's existing password is kept, even if it was not derived from this cluster's
@@ -46,8 +52,10 @@ export interface DesiredRoles {
 }
 
 export interface EnsureRolesResult {
-  /** Whether a user has changed the owner's password. */
+  /** Whether the owner's password differs from `passwords.owner`. */
   readonly isPasswordChanged: boolean;
+  /** Whether the owner's password is `passwords.laterOwner`. */
+  readonly isLaterOwner: boolean;
 }
 
 interface RoleRow {
@@ -67,6 +75,8 @@ interface RoleRow {
  * whether the existing password was set by pgswarm or by a user.
  */
 const OWNER_VERIFIER_SETTING = 'pgswarm.owner_verifier';
+/** Names the role that received `passwords.owner`, which gets it again if it is dropped. */
+const FIRST_OWNER_SETTING = 'pgswarm.first_owner';
 const NONE = 'none';
 
 /**
@@ -97,19 +107,27 @@ export async function ensureRoles(
   // Older pgswarm versions stored no digest, but always set the owner and replication passwords
   // together. If the replication password is current, any unexpected owner password must therefore
   // have been set by a user.
-  const lastVerifierDigest =
-    getRoleSetting(replication, OWNER_VERIFIER_SETTING) ?? (isOurs ? NONE : null);
-  const verifier =
-    passwords.owner === null
-      ? null
-      : await ensureOwner(connection, {
-          owner,
-          password: passwords.owner,
-          lastVerifierDigest,
-          keepsPassword: keepsPasswords === true,
-        });
+  const recorded = getRoleSetting(replication, OWNER_VERIFIER_SETTING) ?? (isOurs ? NONE : null);
+  const role = await find(connection, owner);
+  // The marker of a rotated owner does not permit replacing the password of a different role.
+  const isMarkerOfOtherRole =
+    isOurs && recorded === LOGIN_DISABLED_MARKER && !(await wasRotated(connection, owner, role));
+  const lastVerifierDigest = isMarkerOfOtherRole ? NONE : recorded;
+  const present = await ensureOwner(connection, role, {
+    owner,
+    passwords,
+    // If these keys were used before, a different role may have received `passwords.owner`.
+    isFirst: !isOurs || getRoleSetting(replication, FIRST_OWNER_SETTING) === owner,
+    lastVerifierDigest,
+    keepsPassword: keepsPasswords === true,
+  });
+  const isInitial = passwords.owner !== null && verifierMatchesPassword(present, passwords.owner);
+  const verifier = isInitial ? present : null;
   await ensureReplicationRole(connection, replication, isOurs ? null : passwords.replication);
-  await ensureSettings(connection, replication, REPLICATION_SETTINGS);
+  await ensureSettings(connection, replication, {
+    ...REPLICATION_SETTINGS,
+    ...(isInitial && { [FIRST_OWNER_SETTING]: owner }),
+  });
   if (!isDatabaseMissing) {
     await ensureSettings(connection, replication, {
       [OWNER_VERIFIER_SETTING]: nextVerifierDigest(passwords.owner, verifier, lastVerifierDigest),
@@ -121,7 +139,9 @@ export async function ensureRoles(
     }
   }
   if (endpoints !== undefined) await ensureEndpointRoles(connection, database, endpoints);
-  return { isPasswordChanged: verifier === null && passwords.owner !== null };
+  const isPasswordChanged = verifier === null && passwords.owner !== null;
+  const isLaterOwner = isPasswordChanged && verifierMatchesPassword(present, passwords.laterOwner);
+  return { isPasswordChanged, isLaterOwner };
 }
 
 /**
@@ -140,7 +160,8 @@ function nextVerifierDigest(
 
 interface DesiredOwner {
   readonly owner: string;
-  readonly password: string;
+  readonly passwords: DesiredRoles['passwords'];
+  readonly isFirst: boolean;
   /**
    * A digest of the password verifier that pgswarm last set, or null if this cluster has not yet
    * set the owner's password.
@@ -150,26 +171,36 @@ interface DesiredOwner {
 }
 
 /**
- * Creates or updates the owner role. Returns the password verifier set by pgswarm, or null if the
- * existing password was left in place because a user changed it or `keepsPassword` is set.
+ * Creates or updates the owner role, and returns its password verifier. An existing password stays
+ * if it was derived from the current keys, a user has set it, or `keepsPassword` is set.
  */
 async function ensureOwner(
   connection: LocalConnection,
-  { owner, password, lastVerifierDigest, keepsPassword }: DesiredOwner,
+  role: RoleRow | undefined,
+  { owner, passwords, isFirst, lastVerifierDigest, keepsPassword }: DesiredOwner,
 ): Promise<string | null> {
-  const role = await find(connection, owner);
   const present = role?.rolpassword ?? null;
-  if (verifierMatchesPassword(present, password)) return present;
-  if (role !== undefined && (keepsPassword || isSetByUser(present, lastVerifierDigest))) {
-    return null;
-  }
-  const verifier = buildScramVerifier(password);
+  const isKept =
+    passwords.owner === null ||
+    keepsPassword ||
+    isSetByUser(present, lastVerifierDigest) ||
+    [passwords.owner, passwords.laterOwner].some((each) => verifierMatchesPassword(present, each));
+  if (role !== undefined && isKept) return present;
+  const verifier = buildScramVerifier((isFirst ? passwords.owner : null) ?? passwords.laterOwner);
   const verb = role === undefined ? 'create' : 'alter';
   // Grant LOGIN only during initial setup, to avoid overriding a user who revokes it later.
   const login = lastVerifierDigest === null || role === undefined ? ' login' : '';
   await run(connection, `${verb} role ${quotePgIdentifier(owner)}${login} password '${verifier}'`);
   return verifier;
 }
+
+const wasRotated = async (
+  connection: LocalConnection,
+  name: string,
+  role: RoleRow | undefined,
+): Promise<boolean> =>
+  getRoleSetting(role, ROTATION_NUMBER_SETTING) !== null ||
+  (await find(connection, secondLoginName(name))) !== undefined;
 
 const isSetByUser = (present: string | null, given: string | null): boolean =>
   given !== null &&
@@ -207,8 +238,7 @@ async function ensureSettings(
   for (const [name, value] of Object.entries(settings)) {
     if (getRoleSetting(role, name) === value) continue;
     // Skip parameters that this PostgreSQL version does not have.
-    const isKnown =
-      name === OWNER_VERIFIER_SETTING || (await has(connection, HAS_SETTING_SQL, name));
+    const isKnown = name.startsWith('pgswarm.') || (await has(connection, HAS_SETTING_SQL, name));
     if (!isKnown) continue;
     await run(
       connection,

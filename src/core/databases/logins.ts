@@ -59,7 +59,10 @@ export function planLoginChange(
     observed.find((each) => each.name === name);
   const base = find(role);
   if (base === undefined) return NOTHING;
-  const [present, former] = [nameOf(role, login.number), nameOf(role, login.number - 1)];
+  const [present, former] = [
+    nameOf(role, login.number),
+    nameOf(role, Math.max(login.number - 1, 0)),
+  ];
   const taken = [present, former].find((name) => name !== role && isForeign(find(name), role));
   if (taken !== undefined) {
     const problem = `could not rotate the password for ${role}: an unrelated role named ${taken} already exists. Rename or drop that role`;
@@ -68,7 +71,7 @@ export function planLoginChange(
   return {
     statements: [
       ...enableLoginStatements(base, login.number, find(present), verifier),
-      ...(login.isOverlapping
+      ...(login.isOverlapping || former === present
         ? overlapStatements(base, find(former))
         : disableLoginStatements(role, former, find(former))),
     ],
@@ -293,15 +296,17 @@ export function detectExistingPasswordRotations(
   );
 }
 
-/** Returns the rotations in `found` whose numbers are higher than the recorded ones. */
+/**
+ * Returns the rotations in `found` whose numbers are higher than the recorded ones, and the entry
+ * of a new owner that has not been recorded yet.
+ */
 export const selectLaterRotations = (
   found: LoginRotations,
   recorded: LoginRotations,
 ): LoginRotations =>
   Object.fromEntries(
-    Object.entries(found).filter(
-      ([role, { number }]) =>
-        Object.hasOwn(recorded, role) && number > (recorded[role]?.number ?? 0),
+    Object.entries(found).filter(([role, { number }]) =>
+      Object.hasOwn(recorded, role) ? number > (recorded[role]?.number ?? 0) : number === 0,
     ),
   );
 

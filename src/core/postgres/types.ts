@@ -84,7 +84,7 @@ export interface LogicalSlotReport {
 }
 
 export interface LoginRotation {
-  /** The number of password rotations so far. */
+  /** The number of password rotations so far. Only a role that became the owner later has 0. */
   readonly number: number;
   /** Whether the previous login is still valid. */
   readonly isOverlapping: boolean;

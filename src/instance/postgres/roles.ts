@@ -1,7 +1,7 @@
 /**
  * Creates database roles when a primary starts, and rechecks them periodically for manual changes.
  */
-import { deriveEndpointKey, deriveEndpointLogin } from '../../adapters/keys';
+import { deriveEndpointKey, deriveEndpointLogin, deriveRolePassword } from '../../adapters/keys';
 import { isDatabaseMissing, lockRemovedRoles } from '../../adapters/postgres/declared-record';
 import { withLocalConnection } from '../../adapters/postgres/local-connection';
 import { reconcileRotationMarkers } from '../../adapters/postgres/logins';
@@ -36,14 +36,20 @@ export async function reconcileRoles(dependencies: RoleDependencies): Promise<vo
     // Once the owner's password has been changed with `pgswarm password`, it is managed through the
     // `logins` setting instead.
     const isChanged = Object.hasOwn(settings.logins ?? {}, owner);
-    const passwords = { replication, owner: isChanged ? null : secrets.owner };
+    const laterOwner = deriveRolePassword(secrets.control, owner);
+    const passwords = { replication, owner: isChanged ? null : secrets.owner, laterOwner };
     const keepsPasswords = settings.inheritedPasswords !== undefined;
     const desired = { owner, database, passwords, endpoints, keepsPasswords };
     const result = await ensureRoles(connection, {
       ...desired,
       isDatabaseMissing: await isDatabaseMissing(connection, cluster),
     });
-    const loginsInData = await reconcileRotationMarkers(connection, settings);
+    const rotations = await reconcileRotationMarkers(connection, settings);
+    // A later owner's password is that of rotation 0. Once the operator has recorded this, it is
+    // printed, rotated and exported like every other entry of `logins`.
+    const loginsInData = result.isLaterOwner
+      ? { [owner]: { number: 0, isOverlapping: false }, ...rotations }
+      : rotations;
     run.set({ rolesEnsured: settings, loginsInData, isPasswordChanged: result.isPasswordChanged });
   });
 }

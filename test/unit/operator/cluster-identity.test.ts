@@ -142,6 +142,11 @@ describe('an unverified password', () => {
       pending: withState(ordinary, { inheritedPasswords: 'pending' }),
       adoptedWithoutPrimary: withReport(adopted, 'pg1', null),
       rotated: withState(ordinary, { logins }),
+      ownerChecked: withReport(ordinary, 'pg1', { checkedOwner: 'app' }),
+      ownerNotCreated: withReport(ordinary, 'pg1', { checkedOwner: 'former' }),
+      ownerNotRecorded: withReport(ordinary, 'pg1', {
+        loginsInData: { app: { number: 0, isOverlapping: false } },
+      }),
     };
     const unverified = Object.entries(cases).filter(([, each]) =>
       isPasswordUnverified(viewOf(each), 'app'),
@@ -151,6 +156,8 @@ describe('an unverified password', () => {
       'pending',
       'adoptedWithoutPrimary',
       'rotated',
+      'ownerNotCreated',
+      'ownerNotRecorded',
     ]);
   });
 

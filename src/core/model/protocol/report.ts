@@ -75,13 +75,15 @@ export interface Report {
   /** The ID of the last completed reclone request; absent if none is known. */
   readonly reclonedFor?: string;
   /**
-   * Whether a user has changed the database owner's password. Reported only by the primary, and
-   * absent until checked.
+   * Whether the owner's password differs from the first owner's, although `logins` has no entry for
+   * it. Reported only by the primary, and absent until checked.
    */
   readonly isPasswordChanged?: boolean;
+  /** The owner that the primary last checked. Servers of 0.5.0 omit it. */
+  readonly checkedOwner?: string;
   /**
-   * The password rotations found in the database. Reported only by the primary, and only while
-   * `inheritedPasswords` is pending.
+   * The password rotations found in the database. Reported only by the primary, while
+   * `inheritedPasswords` is pending or `logins` is outdated.
    */
   readonly loginsInData?: LoginRotations;
   /**

@@ -51,7 +51,7 @@ export const disasterRecoveryRules: readonly Rule[] = [
   rule<LoginRotations>({
     id: 'passwords-catch-up',
     about:
-      'Records a password rotation that the database has but a rolled-back state record lacks.',
+      "Records a new owner's password, or a password rotation that the database has but a rolled-back state record lacks.",
     when: ({ state, primary }) => {
       const later = selectLaterRotations(primary?.report?.loginsInData ?? {}, state.logins ?? {});
       return Object.keys(later).length === 0 ? null : later;
@@ -59,8 +59,8 @@ export const disasterRecoveryRules: readonly Rule[] = [
     because: (later) => `the database has a later password for ${Object.keys(later).join(', ')}`,
     update: (later, { state }) => ({
       next: { ...state, logins: { ...state.logins, ...later } },
-      summary: 'record the later password rotation',
-      message: `recorded a later password rotation that the database has for ${Object.keys(later).join(', ')}`,
+      summary: 'record the current password',
+      message: `recorded which password the database has for ${Object.keys(later).join(', ')}`,
     }),
   }),
 ];

@@ -68,9 +68,19 @@ export function isPasswordUnverified(view: ClusterView, role: string): boolean {
     return state.initializingServer === null || isImport || restoresOwnData(spec, state);
   }
   if (state.inheritedPasswords === 'pending') return true;
+  if (role === spec.postgres.owner && isOwnerChanging(view)) return true;
   const isInherited = state.inheritedPasswords !== null;
   if (primary?.asPrimary == null) return isInherited;
   return (isInherited || isRotated(state, role)) && !hasPrimaryChecked(view, role);
+}
+
+/** Until a new owner is recorded, the password that would be printed is the first owner's. */
+function isOwnerChanging({ spec, state, primary }: ClusterView): boolean {
+  const { owner } = spec.postgres;
+  const { checkedOwner = owner, loginsInData } = primary?.lastReport ?? {};
+  return (
+    !isRotated(state, owner) && (checkedOwner !== owner || loginsInData?.[owner]?.number === 0)
+  );
 }
 
 const isRotated = ({ logins }: ClusterState, role: string): boolean =>

@@ -715,6 +715,13 @@ const CASES: readonly Case[] = [
     rule: 'passwords-catch-up',
   },
   {
+    name: 'the primary has created a new owner',
+    situation: withReport(pair, 'pg1', {
+      loginsInData: { app: { number: 0, isOverlapping: false } },
+    }),
+    rule: 'passwords-catch-up',
+  },
+  {
     name: 'an older server has left a replaced database behind',
     situation: withReport(pair, 'pg1', { closedDatabases: ['pgswarm_kept_1'] }),
     rule: 'load-interrupted',
