@@ -1,5 +1,7 @@
 /** Compares the spec in a file with the current spec to determine what `apply` would change. */
 import { statSync } from 'node:fs';
+import { isDeepStrictEqual } from 'node:util';
+import { type PostgresCluster } from '../core/model/spec/generated';
 import { describeSpecSource } from '../core/reconcile/history';
 import { checkSourceArchive, findLatestSource } from '../core/backups/restore/outdated-source';
 import { type ExistingCluster } from '../core/model/spec/existing-clusters';
@@ -60,7 +62,10 @@ export async function buildSpecProposal(
     printFindings(ports.output, { ...checked, findings: [refusal] });
     return null;
   }
-  if (present === null) return { ...compare(null, declared), nodes };
+  if (present === null) {
+    const consequences = await describeRenamedCluster(ports, declared, others);
+    return { ...compare(null, declared), consequences, nodes };
+  }
   const record = present.value;
   const proposed = await retryDuringElection(ports, () => withDataVersion(store, declared, record));
   const proposal = { ...compare(record, proposed), nodes };
@@ -93,6 +98,27 @@ function staleFileWarnings(file: string, { appliedAt, source }: SpecRecord): rea
   }
   const text = `${file} is older than the current spec, which came from ${describeSpecSource(source)} at ${appliedAt}. Applying the file may revert that change. Update your copy of the file, or use --if-generation to specify the generation to replace`;
   return [text];
+}
+
+/** Warns if the file of a new cluster differs from that of an existing one only in its name. */
+async function describeRenamedCluster(
+  ports: CliPorts,
+  declared: SpecRecord,
+  others: readonly ExistingCluster[],
+): Promise<readonly string[]> {
+  const sectionOf = (record?: SpecRecord): unknown =>
+    (record?.document as Partial<PostgresCluster> | undefined)?.spec;
+  for (const { cluster } of others) {
+    const other = await retryDuringElection(ports, () =>
+      ports.connect().store.read<SpecRecord>(specRecordName(cluster)),
+    );
+    if (isDeepStrictEqual(sectionOf(other?.value), sectionOf(declared))) {
+      return [
+        `cluster ${cluster} is not renamed to ${declared.spec.cluster}. It keeps running with its data, and the new cluster is separate`,
+      ];
+    }
+  }
+  return [];
 }
 
 async function checkRestoreSource(

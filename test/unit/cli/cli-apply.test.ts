@@ -61,6 +61,15 @@ describe('pgswarm apply with several files', () => {
     });
   }
 
+  it('says that a new name does not rename the cluster', async () => {
+    const named = (cluster: string): string =>
+      file(`${cluster}.yaml`, text(cluster, 0).replace(/ {2}network.*\n|, port: \d+/g, ''));
+    const { code, said } = await type('apply', named('shop'), named('stock'));
+    expect(code, said).to.equal(0);
+    expect(said).to.include('warning: cluster shop is not renamed to stock.');
+    expect((await type('apply', a, b)).said).to.not.include('renamed');
+  });
+
   it('warns when the file is older than the current spec', async () => {
     const swarm = await world(null);
     const apply = async (path: string): Promise<string> => {

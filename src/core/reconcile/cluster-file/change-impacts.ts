@@ -20,6 +20,7 @@ export function listSpecChangeImpacts(before: Spec, after: Spec): readonly strin
     ...protectionReduced(before, after),
     ...storageChanged(before, after),
     ...portsChanged(before, after),
+    ...namesReplaced(before, after),
     ...rolesRemoved(before, after),
     ...lockCapacityHalved(before, after),
     ...before.servers.flatMap((server) => serverChanged(server, after)),
@@ -74,6 +75,43 @@ function protectionReduced(before: Spec, after: Spec): readonly string[] {
     ...(hasAutomaticFailover(before) && !hasAutomaticFailover(after)
       ? [`after this change, no standby will be promoted automatically if ${after.primary} fails`]
       : []),
+  ];
+}
+
+/** pgswarm identifies objects by name, so it never renames one. */
+function namesReplaced(before: Spec, after: Spec): readonly string[] {
+  const effects = {
+    database:
+      'The data stays in the old database, and the new one starts empty unless it exists. To rename a database, run ALTER DATABASE … RENAME TO before you apply the file',
+    role: 'The old role keeps its objects, and the new one has its own password. To transfer the objects, run REASSIGN OWNED in each database',
+    publication: 'The old publication is dropped, which stops its subscribers',
+    subscription:
+      'The old subscription is dropped, and the new one needs empty tables to copy all rows again',
+  };
+  const compare = (
+    kind: keyof typeof effects,
+    select: (spec: Spec) => readonly { readonly name: string }[] | undefined,
+  ): readonly string[] => {
+    const namesOf = (spec: Spec): readonly string[] => (select(spec) ?? []).map(({ name }) => name);
+    const only = (one: Spec, other: Spec): string =>
+      namesOf(one)
+        .filter((name) => !namesOf(other).includes(name))
+        .join(', ');
+    const [from, to] = [only(before, after), only(after, before)];
+    return from === '' || to === ''
+      ? []
+      : [`${kind} ${from} is not renamed to ${to}. ${effects[kind]}`];
+  };
+  // The initial database can also be listed in `databases`.
+  return [
+    ...new Set([
+      ...compare('database', ({ postgres }) => [{ name: postgres.database }]),
+      ...compare('database', ({ databases }) => databases),
+      ...compare('role', ({ postgres }) => [{ name: postgres.owner }]),
+      ...compare('role', ({ roles }) => roles),
+      ...compare('publication', ({ publications }) => publications),
+      ...compare('subscription', ({ subscriptions }) => subscriptions),
+    ]),
   ];
 }
 

@@ -47,8 +47,32 @@ describe('the consequences of a spec change', () => {
     expect(
       listSpecChangeImpacts(before, spec({ postgres: { ...before.postgres, owner: 'shop' } })),
     ).to.deep.equal([
+      'role app is not renamed to shop. The old role keeps its objects, and the new one has its own password. To transfer the objects, run REASSIGN OWNED in each database',
       'the former owner app can still log in. When it is no longer used, run: ALTER ROLE "app" NOLOGIN',
     ]);
+  });
+
+  it('a replaced name is not a rename', () => {
+    const role = { password: 'none', memberOf: [], connectionLimit: -1, settings: {} } as const;
+    const database = { owner: 'app', connectionLimit: -1, extensions: [] };
+    const of = (initial: string, databases: readonly string[], roles: readonly string[] = []) =>
+      spec({
+        postgres: { ...spec().postgres, database: initial },
+        databases: databases.map((name) => ({ ...database, name })),
+        roles: roles.map((name) => ({ ...role, name })),
+      });
+    const renames = (...specs: Parameters<typeof listSpecChangeImpacts>) =>
+      listSpecChangeImpacts(...specs).flatMap(
+        (text) => /^.* is not renamed to \w+/.exec(text) ?? [],
+      );
+    expect(renames(of('app', ['app']), of('shop', ['shop']))).to.deep.equal([
+      'database app is not renamed to shop',
+    ]);
+    expect(renames(of('app', ['a', 'b'], ['c']), of('app', ['b', 'x'], ['y']))).to.deep.equal([
+      'database a is not renamed to x',
+      'role c is not renamed to y',
+    ]);
+    expect(renames(of('app', ['a', 'b']), of('app', ['b', 'a', 'c'], ['d']))).to.deep.equal([]);
   });
 
   it('a change of primary has none', () =>
