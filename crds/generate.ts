@@ -46,7 +46,8 @@ export async function generate(): Promise<GeneratedFile[]> {
 }
 
 async function renderTypes(source: string): Promise<string> {
-  const schema = JSON.parse(source) as Parameters<typeof compile>[0];
+  // An index signature for the `x-` keys would hide misspelled fields from the compiler.
+  const { patternProperties: _, ...schema } = JSON.parse(source) as Parameters<typeof compile>[0];
   const types = await compile(schema, 'PostgresCluster', {
     bannerComment: `/** Generated from ${SCHEMA} by \`npm run generate\`; do not edit. */`,
     ignoreMinAndMaxItems: true,
@@ -85,9 +86,11 @@ function renderReference(schema: Schema): string {
     '# PostgresCluster',
     `<!-- Generated from ${SCHEMA} by \`npm run generate\`; do not edit. -->`,
     schema.description ?? '',
-    'A duration is a number followed by `ms`, `s`, `m`, `h` or `d`, such as `500ms` or `2m`. A size is a ' +
-      'number followed by `B`, `kB`, `MB`, `GB` or `TB`, such as `16MB`. As in PostgreSQL, the multiplier is 1024. ' +
-      'Fields that are not listed here are rejected. `pgswarm validate -f FILE` reports all errors in a file at once.',
+    'A duration consists of numbers followed by `ms`, `s`, `m`, `h`, `d` or `w`, such as `500ms`, `1m30s` or `30 days`. ' +
+      'A size is a number followed by `B`, `kB`, `MB`, `GB` or `TB`, such as `16MB`, or by a unit of a stack file, such as ' +
+      '`512M`. The multiplier is always 1024. PostgreSQL parameters accept only the units of PostgreSQL. Top-level keys ' +
+      'that start with `x-` are ignored, and can hold YAML anchors. Other ' +
+      'fields that are not listed here are rejected. `pgswarm validate -f FILE` reports all errors in a file at once.',
     ...renderObject('', schema),
     '',
   ].join('\n\n');

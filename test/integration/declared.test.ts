@@ -109,6 +109,29 @@ describe('declared roles and databases', () => {
     expect((await ensure(ROLES, 'here', [{ ...lists!, locale: 'de_DE' }])).problem).to.equal(null);
   });
 
+  it('accept the usual spellings of locales, which PostgreSQL may store differently', async () => {
+    const spellings = {
+      Bzä: ['POSIX', 'posix', 'c', 'C.utf8', 'C.UTF8', 'C.utf-8'],
+      äBz: [
+        ...['en_US.UTF-8', 'en_US.utf8', 'de_DE', 'de_DE.ISO-8859-1', 'de_DE@euro', 'EN_us', 'deu'],
+        ...['root', 'und-x-icu', 'de@collation=phonebook', 'en-u-ks-level2-kn-true', 'sr_RS@latin'],
+      ],
+    };
+    const sorted =
+      "select string_agg(name, '' order by name) from (values ('z'), ('ä'), ('B')) v (name)";
+    for (const [order, locales] of Object.entries(spellings)) {
+      for (const [index, locale] of locales.entries()) {
+        const database = { ...DATABASES[1]!, name: `spelled_${order === 'äBz'}_${index}`, locale };
+        for (const pass of ['created', 'compared']) {
+          const { problem } = await ensure(ROLES, 'here', [database]);
+          expect(problem, `${locale} is ${pass}`).to.equal(null);
+        }
+        expect(server.sql(sorted, database.name), locale).to.equal(order);
+        server.sql(`drop database ${database.name}`);
+      }
+    }
+  });
+
   it('have the declared extension versions', async () => {
     const wanted = async (version: string): Promise<ObjectReconciliationResult> =>
       await ensure(ROLES, 'here', [{ ...DATABASES[1]!, extensions: [`pg_trgm=${version}`] }]);

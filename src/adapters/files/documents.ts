@@ -152,16 +152,22 @@ function checkWithPostgres(
   { spec }: ClusterFileDraft<PostgresCluster>,
   known: readonly ValidationFinding[],
 ): readonly ValidationFinding[] {
-  const { version, parameters = {} } = spec?.postgres ?? {};
-  const definedParameters = Object.entries(parameters).flatMap(([name, value]) =>
-    value === undefined ? [] : [[name, value] as const],
-  );
-  if (version === undefined || definedParameters.length === 0) return [];
-  const path = 'spec.postgres.parameters';
-  return checkParameterValues(path, Object.fromEntries(definedParameters), {
-    version,
-    forms: loadParameterDefinitions(),
-  }).filter((finding) => !hasErrors(known.filter(({ path }) => path === finding.path)));
+  const { postgres, roles = [], databases = [] } = spec ?? {};
+  const version = postgres?.version;
+  if (version === undefined) return [];
+  return [
+    ['spec.postgres.parameters', postgres?.parameters] as const,
+    ...roles.map((each, index) => [`spec.roles[${index}].settings`, each?.settings] as const),
+    ...databases.map(
+      (each, index) => [`spec.databases[${index}].settings`, each?.settings] as const,
+    ),
+  ]
+    .flatMap(([path, values]) =>
+      values === undefined
+        ? []
+        : checkParameterValues(path, values, { version, forms: loadParameterDefinitions() }),
+    )
+    .filter((finding) => !hasErrors(known.filter(({ path }) => path === finding.path)));
 }
 
 /** Reports only the first ERRORS_MAX errors, to limit processing time and output. */

@@ -1,7 +1,8 @@
 /**
  * Preserves strings that look like numbers. YAML parses `1.10` as 1.1 and `00123` as 123, so string
  * fields are restored from the source text. Numeric PostgreSQL parameters are not restored, because
- * PostgreSQL would interpret source text such as `0100` as octal.
+ * PostgreSQL would interpret source text such as `0100` as octal. Conversely, `cpus` may be quoted,
+ * as it must be in some versions of the stack file format.
  */
 import { FAILSAFE_SCHEMA, loadAll, mergeTag, Schema, type LoadOptions } from 'js-yaml';
 import { isNumericParameter, isTextParameter } from '../../core/databases/parameter-definitions';
@@ -43,6 +44,7 @@ export function preserveStringScalars(
   }
 }
 
+/** Also converts quoted numbers, for which the source text is not needed. */
 function findCoercedScalars(
   value: unknown,
   schema: FieldSchema,
@@ -54,6 +56,7 @@ function findCoercedScalars(
     if (field === null) return [];
     const place = [...path, key];
     if (isContainer(item)) return findCoercedScalars(item, field, place);
+    if (field.type === 'number' && /^\d*\.?\d+$/.test(String(item))) value[key] = Number(item);
     return shouldBeString(key, item, field) ? [{ holder: value, path: place }] : [];
   });
 }

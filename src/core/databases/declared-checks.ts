@@ -7,6 +7,7 @@ import {
   type ValidationFinding,
 } from '../model/spec/findings';
 import { DEFAULTS } from '../model/spec/generated';
+import { findLibcLocale, hasKnownLanguage } from './locales';
 
 /**
  * Membership in these roles gives access to the server's files, and therefore to the cluster's
@@ -28,6 +29,9 @@ export function checkRolesAndDatabases(spec: SpecDraft): ValidationFinding[] {
     ...checkNames('spec.roles', roles, RESERVED_ROLES, owner),
     ...warnAboutPrivileges(spec),
     ...checkNames('spec.databases', databases, RESERVED_DATABASES),
+    ...databases.flatMap((each, index) =>
+      checkLocale(`spec.databases[${index}].locale`, each?.locale),
+    ),
     ...databases.flatMap((each, index) => {
       const other = each?.name === database ? each.owner : undefined;
       if (other === undefined || other === owner) return [];
@@ -45,6 +49,17 @@ export function checkRolesAndDatabases(spec: SpecDraft): ValidationFinding[] {
       }),
     ),
   ];
+}
+
+function checkLocale(at: string, locale = 'C'): ValidationFinding[] {
+  if (findLibcLocale(locale) !== null) return [];
+  const hint = 'use C.UTF-8, or a language and region such as en-US';
+  if (!hasKnownLanguage(locale)) {
+    const message = `ICU has no locale ${quoteForMessage(locale)}, so a new database gets a generic sort order`;
+    return [createFieldWarning(at, message, hint)];
+  }
+  if (!/\.(?!utf-?8)/i.test(locale)) return [];
+  return [createFieldWarning(at, 'a new database uses UTF-8 instead of this encoding', hint)];
 }
 
 /**

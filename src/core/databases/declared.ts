@@ -4,6 +4,7 @@
  * is removed from the spec.
  */
 import { type DatabaseSpec, type RoleSpec } from '../model/spec/spec';
+import { findLibcLocale, isSameLocale } from './locales';
 
 export interface ObservedRole {
   readonly name: string;
@@ -217,16 +218,11 @@ export function buildDatabaseStatements(
   ];
 }
 
-/**
- * Databases with one of these locales are created with the libc locale provider. All other locales
- * use ICU.
- */
-const PLAIN_LOCALES: readonly string[] = ['C', 'POSIX', 'C.UTF-8', 'C.utf8'];
-
 function localeClause(locale: string | undefined): string {
   if (locale === undefined) return '';
-  return PLAIN_LOCALES.includes(locale)
-    ? ` template template0 locale_provider libc locale ${quoteSqlLiteral(locale)}`
+  const libc = findLibcLocale(locale);
+  return libc !== null
+    ? ` template template0 locale_provider libc locale ${quoteSqlLiteral(libc)}`
     : ` template template0 locale_provider icu icu_locale ${quoteSqlLiteral(locale)} locale 'C.UTF-8'`;
 }
 
@@ -243,14 +239,6 @@ export function describeLocaleMismatch(
   }
   return `database ${name} has locale ${observed.locale} instead of ${locale}, and PostgreSQL cannot change the locale of an existing database. Dump and restore the data into a new database, or specify the existing locale in the cluster file`;
 }
-
-/**
- * Compares locales, ignoring spelling differences such as `de_DE` and `de-DE` (ICU), or `C.UTF-8`
- * and `C.utf8` (libc).
- */
-const isSameLocale = (one: string, other: string): boolean =>
-  plainLocale(one) === plainLocale(other);
-const plainLocale = (locale: string): string => locale.toLowerCase().replaceAll(/[-_]/g, '');
 
 /**
  * Returns the statements that install or update the declared extensions, given those already

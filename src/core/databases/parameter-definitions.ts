@@ -39,8 +39,8 @@ interface ParameterProblem {
   readonly isWarning?: boolean;
 }
 
-/** Former names that are still accepted (guc.c, `map_old_guc_names`). */
-const OLD_NAMES: readonly string[] = ['sort_mem', 'vacuum_mem', 'force_parallel_mode'];
+/** `pg_settings` lists neither `role` nor the former names (guc.c, `map_old_guc_names`). */
+const UNLISTED_NAMES = ['role', 'sort_mem', 'vacuum_mem', 'force_parallel_mode'];
 
 /** Maps PostgreSQL's case-sensitive unit names to their values in bytes or milliseconds. */
 const UNITS = {
@@ -77,11 +77,11 @@ const HIDDEN_ENUM_VALUES: Readonly<Record<string, readonly string[]>> = {
  */
 export function checkParameterValues(
   path: string,
-  parameters: Readonly<Record<string, ParameterValue>>,
+  parameters: Readonly<Record<string, ParameterValue | undefined>>,
   { version, forms }: { readonly version: number; readonly forms: ParameterDefinitions },
 ): ValidationFinding[] {
   return Object.entries(parameters).flatMap(([name, value]) => {
-    if (name.includes('.')) return [];
+    if (name.includes('.') || value === undefined) return [];
     const problem = checkParameter(name.toLowerCase(), formatParameterValue(value), version, forms);
     if (problem === null) return [];
     const finding = problem.isWarning === true ? createFieldWarning : createFieldError;
@@ -98,7 +98,7 @@ function checkParameter(
   const all = definitionsOf(name, forms);
   const form = all.find(({ versions }) => versions.includes(version));
   if (form !== undefined) return checkValue(name, text, form) ?? checkContainerSupport(name, text);
-  if (OLD_NAMES.includes(name)) return null;
+  if (UNLISTED_NAMES.includes(name)) return null;
   const message = `PostgreSQL ${version} has no parameter ${name}`;
   const others = all.flatMap(({ versions }) => versions);
   if (others.length > 0) {
@@ -116,6 +116,13 @@ function checkParameter(
 }
 
 function checkContainerSupport(name: string, text: string): ParameterProblem | null {
+  if (name.startsWith('lc_') && !/^(|C|POSIX|(C|en_US)\.(UTF-?8|utf-?8))$/.test(text)) {
+    return {
+      message: `the default image lacks the locale ${quoteForMessage(text)}`,
+      hint: 'use C.UTF-8 or en_US.UTF-8, unless your image adds this locale',
+      isWarning: true,
+    };
+  }
   if (name !== 'io_method' || text.toLowerCase() !== 'io_uring') return null;
   return {
     message: "Docker's default seccomp profile blocks io_uring, so PostgreSQL may fail to start",

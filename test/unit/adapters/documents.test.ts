@@ -312,6 +312,46 @@ const TEXTS = [
     ],
   },
   {
+    name: 'names that are not identifiers',
+    text: `${HEAD}${SPEC.replace('17 }', `17, database: 'a"; DROP DATABASE b', owner: ${'a'.repeat(64)} }`)}`,
+    findings: [
+      'spec.postgres.database: "a\\"; DROP DATABASE b" is not a valid name for a role or database → use up to 63 letters, digits, underscores and hyphens',
+      `spec.postgres.owner: "${'a'.repeat(60)}…" is not a valid name for a role or database → use up to 63 letters, digits, underscores and hyphens`,
+    ],
+  },
+  {
+    name: 'settings of roles and databases that PostgreSQL would refuse',
+    text: `${HEAD}${SPEC}  roles: [{ name: web, settings: { statement_timeout: 5m, role: app } }]\n  databases: [{ name: shop, settings: { work_mem: 64M, lc_time: de_DE.UTF-8, lc_numeric: en_US.utf8 } }]\n`,
+    findings: [
+      'spec.databases[0].settings.work_mem: invalid value "64M" for work_mem: unknown unit M → use 64MB',
+      'spec.roles[0].settings.statement_timeout: invalid value "5m" for statement_timeout: unknown unit m → use 5min',
+      'spec.databases[0].settings.lc_time: the default image lacks the locale "de_DE.UTF-8" → use C.UTF-8 or en_US.UTF-8, unless your image adds this locale',
+    ],
+  },
+  {
+    name: 'an unknown locale, and an encoding that is not used',
+    text: `${HEAD}${SPEC}  databases: [{ name: a, locale: english }, { name: b, locale: de_DE.ISO-8859-1 }, { name: template1, locale: en_US.UTF-8 }]\n`,
+    findings: [
+      'spec.databases[2].name: the name "template1" is reserved by PostgreSQL or pgswarm → use a different name',
+      'spec.databases[0].locale: ICU has no locale "english", so a new database gets a generic sort order → use C.UTF-8, or a language and region such as en-US',
+      'spec.databases[1].locale: a new database uses UTF-8 instead of this encoding → use C.UTF-8, or a language and region such as en-US',
+    ],
+  },
+  {
+    name: 'radius with PostgreSQL 19',
+    text: `${HEAD}${SPEC.replace('17 }', "19, hba: ['hostssl all all all radius radiusservers=r radiussecrets=s'] }")}  endpoint: false\n`,
+    findings: [
+      'spec.postgres.hba[0]: PostgreSQL 19 has removed radius authentication → use scram-sha-256',
+    ],
+  },
+  {
+    name: 'an unlimited number of open files',
+    text: `${HEAD}${SPEC}  ulimits: { nofile: -1, memlock: -1 }\n`,
+    findings: [
+      'spec.ulimits.nofile: Linux does not allow an unlimited number of open files → use a limit such as 65536',
+    ],
+  },
+  {
     name: 'an empty server list',
     text: `${HEAD}${SPEC.replace(/servers:[^]*/, 'servers: []\n')}`,
     findings: ['spec.servers: must have 1 or more items → add an item'],

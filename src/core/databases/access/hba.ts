@@ -8,6 +8,7 @@ import {
   createFieldWarning,
   type ValidationFinding,
 } from '../../model/spec/findings';
+import { type SpecDraft } from '../../model/spec/draft';
 import { REPLICATION_ROLE } from '../../base/names';
 import { isIpAddress } from './hba-address';
 import { listAdmittingMethods } from './hba-admission';
@@ -53,15 +54,15 @@ const SCRAM = 'use scram-sha-256';
 export function checkHba(
   path: string,
   lines: readonly (string | undefined)[],
-  {
-    owner,
-    database,
-  }: { readonly owner?: string | undefined; readonly database?: string | undefined } = {},
+  { owner, database, version }: NonNullable<SpecDraft['postgres']> = {},
 ): ValidationFinding[] {
   const catchAll = lines.findIndex((line) => line !== undefined && isCatchAll(line));
   const findings = lines.flatMap((line, index) => {
     if (line === undefined) return [];
     const at = `${path}[${index}]`;
+    if ((version ?? 0) >= 19 && methodOf(parseHbaLine(line)) === 'radius') {
+      return [createFieldError(at, 'PostgreSQL 19 has removed radius authentication', SCRAM)];
+    }
     const found = checkLine(at, line);
     return found.length > 0 ? found : checkOrder(at, line, { index, catchAll });
   });

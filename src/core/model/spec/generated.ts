@@ -155,7 +155,7 @@ export interface PostgresCluster {
        */
       extensions?: string[];
       /**
-       * Locale that determines the sort order of text. Use `C.UTF-8` or an ICU locale; every image includes ICU. The locale cannot be changed later. Defaults to the locale of `template1`.
+       * Locale that determines the sort order of text. `C`, `POSIX` and `C.UTF-8` sort by code point. Any other name, such as `de-DE` or `en_US.UTF-8`, selects an ICU locale; every image includes ICU. The encoding is always UTF-8. The locale cannot be changed later. Defaults to the locale of `template1`.
        */
       locale?: string;
       /**
@@ -582,7 +582,7 @@ export interface PostgresCluster {
      */
     ulimits?: {
       /**
-       * Maximum number of open files per process.
+       * Maximum number of open files per process. Linux does not allow an unlimited number.
        */
       nofile?: number;
       /**

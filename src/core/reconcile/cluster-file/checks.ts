@@ -458,7 +458,7 @@ function checkPostgres(spec: SpecDraft): ValidationFinding[] {
       Object.fromEntries(definedEntries),
       spec.servers?.length ?? 1,
     ),
-    ...checkHba(`${at}.hba`, hba ?? [], { owner, database }),
+    ...checkHba(`${at}.hba`, hba ?? [], spec.postgres),
   ];
 }
 
@@ -469,12 +469,6 @@ function checkReservedName(
 ): ValidationFinding[] {
   if (name === undefined) return [];
   const hint = 'use a different name, such as app';
-  if (!/^[A-Za-z_][\w-]{0,62}$/.test(name)) {
-    const message = `invalid PostgreSQL identifier ${quoteForMessage(name)}`;
-    return [
-      createFieldError(at, message, 'use at most 63 letters, digits, underscores and hyphens'),
-    ];
-  }
   const prefix = ['pg_', 'pgswarm_'].find((start) => name.startsWith(start));
   if (prefix !== undefined) {
     const owner = prefix === 'pg_' ? 'PostgreSQL' : 'pgswarm';

@@ -14,7 +14,7 @@ import { parseSize } from '../../base/quantities';
 /** The minimum memory that PostgreSQL and the instance manager need to start. */
 const MEMORY_MIN = 256 * 1024 ** 2;
 
-export function checkResources({ resources, postgres }: SpecDraft): ValidationFinding[] {
+export function checkResources({ resources, postgres, ulimits }: SpecDraft): ValidationFinding[] {
   const at = 'spec.resources';
   const { limits = {}, reservations = {} } = resources ?? {};
   const memory = memoryOf(`${at}.limits.memory`, limits.memory);
@@ -25,6 +25,10 @@ export function checkResources({ resources, postgres }: SpecDraft): ValidationFi
   }
   if (exceeds(reservations.cpus, limits.cpus)) {
     findings.push(moreThanLimit(`${at}.reservations.cpus`));
+  }
+  if (ulimits?.nofile === -1) {
+    const message = 'Linux does not allow an unlimited number of open files';
+    findings.push(createFieldError('spec.ulimits.nofile', message, 'use a limit such as 65536'));
   }
   if (memory.bytes === undefined) return findings;
   return [...findings, ...checkBuffers(memory.bytes, postgres?.parameters ?? {})];
