@@ -141,6 +141,7 @@ const OPERATOR = {
     history: () => [],
     recordings: () => Promise.resolve([]),
     spec: { value: running().record },
+    loginSpec: running().record.spec,
     uid: 'uid',
     login: () => undefined,
     isPasswordChanged: false,
