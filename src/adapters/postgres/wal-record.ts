@@ -58,3 +58,22 @@ export function computeRecordEndLsn(start: Lsn, length: number, segmentBytes: nu
   const end = Math.ceil((position + left) / WAL_ALIGNMENT_BYTES) * WAL_ALIGNMENT_BYTES;
   return advanceLsn(start, end - offset);
 }
+
+/**
+ * The position of `time` in a checkpoint record, counted from its end, because versions differ in the
+ * fields that precede it (catalog/pg_control.h, `CheckPoint`).
+ */
+const CHECKPOINT_TIME_FROM_END = 24;
+
+/**
+ * Returns the time of the checkpoint record at `offset` in Unix milliseconds. It has whole seconds only.
+ * `wal` starts with a segment, and must include the next one, in which the record may continue.
+ */
+export function parseCheckpointTime(wal: Buffer, offset: number, segmentBytes: number): number {
+  const nextPage = offset - (offset % WAL_PAGE_BYTES) + WAL_PAGE_BYTES;
+  const header = nextPage === segmentBytes ? WAL_LONG_PAGE_HEADER : WAL_PAGE_HEADER;
+  const rest = wal.subarray(nextPage + header.bytes, nextPage + WAL_PAGE_BYTES);
+  const record = Buffer.concat([wal.subarray(offset, nextPage), rest]);
+  const length = record.readUInt32LE(WAL_RECORD_HEADER.lengthAt);
+  return Number(record.readBigInt64LE(length - CHECKPOINT_TIME_FROM_END)) * 1000;
+}

@@ -58,6 +58,10 @@ export function hasReached<const T>(
   return typeof bytes === 'number' ? bytes >= 0 : otherwise[bytes];
 }
 
+/** Whether `a` comes before `b`. Both LSNs must lie in the history of `source`. */
+export const precedes = (source: WalSource, a: Lsn, b: Lsn): boolean =>
+  along(source).compare(a, b) < 0;
+
 /** The amount of WAL between `position` and `target`, or 0 if the target has been reached. */
 export function bytesBehind<const T>(
   position: Position | null,

@@ -5,7 +5,11 @@
  */
 import { compareLsn, type Lsn, normalizeLsn } from './lsn';
 import { parseAbandonedTimeline } from './abandoned-timeline';
-import { type TimelineHistoryEntry, type AbandonedTimeline } from './replication-types';
+import {
+  type TimelineHistoryEntry,
+  type AbandonedTimeline,
+  type WalPosition,
+} from './replication-types';
 import { hasWalGapNote } from './wal-gap';
 
 /** A server's current timeline and its ancestors, oldest first. */
@@ -76,6 +80,16 @@ export const listAbandonedTimelines = (
   Object.entries(histories).flatMap(([successor, history]) => {
     const abandoned = history.at(-1)?.abandoned;
     return abandoned === undefined ? [] : { ...abandoned, successor: Number(successor) };
+  });
+
+/** Lists the timelines that descend from one, each with the LSN at which its history leaves it. */
+export const listForks = (
+  timeline: number,
+  histories: TimelineHistoryFiles,
+): readonly WalPosition[] =>
+  Object.entries(histories).flatMap(([descendant, history]) => {
+    const entry = history.find((each) => each.timeline === timeline);
+    return entry === undefined ? [] : { timeline: Number(descendant), lsn: entry.endLsn };
   });
 
 /** The name of a timeline's history file. Timeline 1 has none. */

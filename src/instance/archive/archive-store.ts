@@ -17,14 +17,13 @@ import {
   readdir,
   rename,
   rm,
-  stat,
   statfs,
   writeFile,
   type FileHandle,
 } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { KeyedQueue } from '../../adapters/keyed-queue';
-import { fallbackIfNotFound, pathExists } from '../../adapters/files/missing';
+import { pathExists } from '../../adapters/files/missing';
 import { syncDirectory, syncFile } from '../../adapters/postgres/durable-files';
 import { type SegmentInventory } from '../../core/model/types/archive';
 import {
@@ -250,13 +249,6 @@ export class ArchiveStore {
   locate(file: WalFile): WalFileLocation | null {
     const [stored] = this.#catalogue.find(file);
     return stored === undefined ? null : this.locationOf(stored);
-  }
-
-  /** When the file was stored on this volume, in Unix milliseconds. Null if it is not archived. */
-  async storedAtMs(file: WalFile): Promise<number | null> {
-    const path = this.locate(file)?.path;
-    if (path === undefined) return null;
-    return await stat(path).then(({ mtimeMs }) => mtimeMs, fallbackIfNotFound(null));
   }
 
   /** A token that changes whenever the set of archived files changes. */

@@ -325,7 +325,6 @@ export interface PartialSegment {
   readonly file: SegmentFile;
   readonly path: string;
   readonly bytes: number;
-  readonly atMs: number;
 }
 
 /** Lists the partial copies in an archive, which may belong to another server. */
@@ -340,9 +339,7 @@ export async function listPartialSegments(
     if (file?.kind !== 'segment' || formatWalFileName(file) !== name || store.has(file)) continue;
     const path = join(folder, name);
     const info = await stat(path).catch(fallbackIfNotFound(null));
-    if (info !== null && info.size > 0) {
-      found.push({ file, path, bytes: info.size, atMs: info.mtimeMs });
-    }
+    if (info !== null && info.size > 0) found.push({ file, path, bytes: info.size });
   }
   return found;
 }

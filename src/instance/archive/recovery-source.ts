@@ -7,10 +7,15 @@ import { containsSegment } from '../../core/backups/archive/inventory';
 import {
   parseWalSegmentName,
   formatWalFileName,
+  segmentFile,
   type WalFile,
 } from '../../core/backups/archive/wal-files';
 import { type TimelineHistoryFiles } from '../../core/postgres/timelines';
-import { type ReplayRange, bytesInReplayRange } from '../../core/backups/restore/replay-range';
+import {
+  type ReplayRange,
+  bytesInReplayRange,
+  findSegmentTimeline,
+} from '../../core/backups/restore/replay-range';
 import { WalRestorer, type WalRestorerOptions } from './restorer';
 import { createRetryResponse, openWalSocket } from './wal-socket';
 
@@ -51,7 +56,10 @@ export async function openRecoverySource(options: RecoverySourceOptions): Promis
   const server = await openWalSocket(socket, async (request, disconnectSignal) =>
     request.verb === 'archive'
       ? createRetryResponse('WAL archiving is disabled for temporary database copies')
-      : await restorer.restore(request, disconnectSignal),
+      : await restorer.restore(
+          { ...request, file: findSource(wal, request.file) },
+          disconnectSignal,
+        ),
   );
   return {
     restoreCommand: `exec ${command} ${socket} recover "%f" "%p"`,
@@ -70,6 +78,14 @@ export async function eraseLaterWal(path: string, wal: ReplayRange, number: numb
   if (bytes === wal.segmentBytes) return;
   await truncate(path, bytes);
   await truncate(path, wal.segmentBytes);
+}
+
+/** The last segment of a timeline that has ended may come from a later one; see `extendToFork`. */
+function findSource(wal: ReplayRange, file: WalFile): WalFile {
+  const segment = parseWalSegmentName(formatWalFileName(file), wal.segmentBytes);
+  if (segment?.timeline !== wal.timeline) return file;
+  const timeline = Math.max(wal.timeline, findSegmentTimeline(wal, segment.number) ?? 0);
+  return segmentFile({ ...segment, timeline }, wal.segmentBytes);
 }
 
 function isRecoveryFile(

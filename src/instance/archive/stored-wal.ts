@@ -16,7 +16,7 @@ import {
   segmentStartLsn,
 } from '../../core/backups/archive/wal-files';
 import { advanceLsn } from '../../core/postgres/lsn';
-import { type TimestampedWalPosition } from '../../core/backups/archive/choose-backup';
+import { type WalPosition } from '../../core/postgres/replication-types';
 import {
   type ArchiveWithKnownPositions,
   walPositionFromFile,
@@ -25,7 +25,6 @@ import { walPositionsFromLostSegments } from '../../core/backups/restore/lost-wa
 import { type ArchiveStore } from './archive-store';
 import { listPartialSegments } from './open-segment';
 import { openCopyPath } from './salvage';
-import { readSegmentTimestamps } from './segment-timestamps';
 
 /** `elsewhere` lists the segments that other servers can supply. */
 export async function describeStoredWal(
@@ -43,7 +42,6 @@ export async function describeStoredWal(
   ];
   return {
     ...withOpenSegments({ segmentBytes, inventory: complete }, ends),
-    milestones: [...(await readSegmentTimestamps(store, store.inventory, segmentBytes)), ...ends],
     evidence: [
       ...walPositionsFromLostSegments(
         subtractSegmentInventory(store.losses.segments(), complete),
@@ -61,15 +59,12 @@ export async function describeStoredWal(
 export const listOpenSegmentEnds = async (
   store: Pick<ArchiveStore, 'directory' | 'has'>,
   segmentBytes: number,
-): Promise<readonly TimestampedWalPosition[]> =>
-  (await listPartialSegments(store)).flatMap(({ file, bytes, atMs }) => {
+): Promise<readonly WalPosition[]> =>
+  (await listPartialSegments(store)).flatMap(({ file, bytes }) => {
     const segment = parseWalSegmentName(file.segment, segmentBytes);
     if (segment === null) return [];
-    return {
-      timeline: file.timeline,
-      lsn: advanceLsn(segmentStartLsn(segment.number, segmentBytes), bytes),
-      atMs,
-    };
+    const lsn = advanceLsn(segmentStartLsn(segment.number, segmentBytes), bytes);
+    return { timeline: file.timeline, lsn };
   });
 
 /** Extracts a file, or else pads its open copy to a whole segment. Returns false if there is neither. */

@@ -11,12 +11,16 @@ import { type OffSiteRepository } from '../../adapters/stores/off-site-repositor
 import { errorMessage, hasErrorCode, OperatingError } from '../../core/base/errors';
 import {
   chooseDatabaseSystemToRestore,
+  describeUnreadable,
   planDownload,
   type DownloadPlan,
 } from '../../core/backups/off-site/choose';
 import { describeCorruptObjects } from '../../core/backups/off-site/damage';
 import { UPLOAD_PART_SIZE_BYTES, type UploadPart } from '../../core/backups/off-site/parts';
-import { listSkippedRemoteFiles } from '../../core/backups/off-site/stored-database';
+import {
+  listSkippedRemoteFiles,
+  toRestorableArchive,
+} from '../../core/backups/off-site/stored-database';
 import { type BootstrapRestoreConfig } from '../../core/model/types/restore';
 import {
   downloadPlannedFiles,
@@ -24,6 +28,9 @@ import {
   listPartialBackupDownloads,
   type RestoreDownloadOptions,
 } from '../restore/download';
+import { withPosition, type RestoreRequest } from '../../core/backups/archive/choose-backup';
+import { locateTime } from '../restore/locate-time';
+import { withWalReader } from '../restore/wal-records';
 import { createRestoreSourceError, requireBackupVersion } from '../restore/source-archive';
 import { MAX_STORE_LISTINGS, OffSiteStoreReader } from '../restore/store-reader';
 import { createDirectoryDurably } from '../../adapters/postgres/durable-files';
@@ -35,6 +42,7 @@ export interface ArchiveDownloadOptions extends Pick<RestoreDownloadOptions, 'ex
   readonly remote: OffSiteRepository;
   /** The download directory. Files left there by an earlier call are reused. */
   readonly directory: string;
+  readonly binDirectory: string;
   /** If the store has backups of this database system, all others are ignored. */
   readonly preferredSystem?: string | undefined;
   /** If set, backups of a different major version are refused before the download. */
@@ -174,9 +182,10 @@ async function fetchDump(
 async function fetchFrom(
   readers: readonly OffSiteStoreReader[],
   order: BootstrapRestoreConfig,
-  { directory, signal, log, majorVersion, extractTo, present }: ArchiveDownloadOptions,
+  options: ArchiveDownloadOptions,
   onProgress: RestoreDownloadOptions['onProgress'],
 ): Promise<Omit<DownloadedArchive, 'damaged'>> {
+  const { directory, signal, log, majorVersion, extractTo, present } = options;
   const reader = chooseDatabaseSystemToRestore(order, readers);
   if ('because' in reader) throw createRestoreSourceError(order, reader.code, reader.because);
   const { systemIdentifier, unreadable } = reader;
@@ -185,13 +194,14 @@ async function fetchFrom(
   await pruneDirectory(directory, (name) => name === systemIdentifier);
   await reader.readWalMetadata();
   for (;;) {
-    await reader.readOpenSegments(order);
-    const plan = planDownload(order, reader, await listPartialBackupDownloads(reader));
+    const request = await replaceTargetTime(order, reader, options);
+    await reader.readOpenSegments(request);
+    const plan = planDownload(request, reader, await listPartialBackupDownloads(reader));
     if ('because' in plan) throw createRestoreSourceError(order, plan.code, plan.because);
     const known = unreadable.size;
     await downloadPlannedFiles(
       reader,
-      present === undefined ? plan : selectMissingFiles(plan, order, reader, present),
+      present === undefined ? plan : selectMissingFiles(plan, request, reader, present),
       { signal, onProgress, extractTo },
     );
     // Plan again if more files turned out to be unreadable. An older backup or another copy of a
@@ -204,4 +214,27 @@ async function fetchFrom(
     }
     return { systemIdentifier, end: plan.end, histories: plan.histories };
   }
+}
+
+/**
+ * Replaces a target time with the end of the backup that precedes it. A few segments show which backup
+ * that is, so that no backup is downloaded in vain.
+ */
+async function replaceTargetTime(
+  order: BootstrapRestoreConfig,
+  reader: OffSiteStoreReader,
+  { directory: scratch, binDirectory }: ArchiveDownloadOptions,
+): Promise<RestoreRequest> {
+  const { point } = order.target;
+  if (point.kind !== 'time') return order;
+  // The time may lie on any timeline, and all of them descend from the first.
+  await reader.readOpenSegments({ backup: null, target: { ...order.target, timeline: 1 } });
+  const located = await withWalReader({ archive: reader, scratch, binDirectory }, (records) =>
+    locateTime(order, point.time, { archive: toRestorableArchive(reader), records }),
+  );
+  if ('because' in located) {
+    const because = located.because + describeUnreadable(reader);
+    throw createRestoreSourceError(order, 'TargetUnreachable', because);
+  }
+  return withPosition(located.request, located.choice.backup.stopLsn);
 }

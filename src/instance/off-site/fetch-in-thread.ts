@@ -12,7 +12,7 @@ import { locateOwnProgram } from '../../adapters/child-process/own-program';
 
 export interface FetchRequest extends Pick<
   ArchiveDownloadOptions,
-  'directory' | 'preferredSystem' | 'extractTo' | 'present'
+  'directory' | 'binDirectory' | 'preferredSystem' | 'extractTo' | 'present'
 > {
   readonly order: BootstrapRestoreConfig;
   readonly repository: OffSiteRepositoryOptions;
@@ -35,7 +35,7 @@ export type FetchMessage =
 /** Like `downloadOffSiteArchive`. Returns only after the thread has stopped writing files. */
 export async function downloadInThread(
   request: FetchRequest,
-  { signal, onProgress, log, damaged }: Omit<ArchiveDownloadOptions, 'remote' | 'directory'>,
+  { signal, onProgress, log, damaged }: Omit<ArchiveDownloadOptions, 'remote' | keyof FetchRequest>,
 ): Promise<FetchResult> {
   signal.throwIfAborted();
   const { path, execArgv } = locateOwnProgram(__dirname, 'fetch-thread');

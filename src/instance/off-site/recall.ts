@@ -36,6 +36,7 @@ import { putUnfinished } from '../archive/last-wal';
 
 export interface OffSiteRecallOptions extends Omit<OffSiteRepositoryOptions, 'spec'> {
   readonly cluster: string;
+  readonly binDirectory: string;
   readonly archive: Archive;
   readonly catalogue: () => Promise<BackupCatalogue>;
   readonly log: Log;
@@ -112,7 +113,7 @@ async function withDownload(
   { spec, request: { target, backup }, present, work }: Download,
   use: (fetched: { directory: string; catalogue: BackupCatalogue }) => Promise<void>,
 ): Promise<void> {
-  const { cluster, secretsDirectory, volume, log } = options;
+  const { cluster, secretsDirectory, volume, binDirectory, log } = options;
   const own = await options.catalogue();
   const check = () =>
     checkWalSpaceReserve(own.directory, 'could not download from the off-site store');
@@ -122,6 +123,7 @@ async function withDownload(
       repository: { spec, secretsDirectory, volume },
       present,
       directory,
+      binDirectory,
       preferredSystem: own.systemIdentifier,
     };
     const damaged = new Map<string, UploadPart>();

@@ -6,43 +6,38 @@ import {
   segmentNumberBeforeLsn,
 } from '../../core/backups/archive/wal-files';
 import { type Lsn } from '../../core/postgres/lsn';
-import { hasReached, positionAt } from '../../core/postgres/position';
+import { hasReached, positionAt, precedes } from '../../core/postgres/position';
 import { type TimelineHistory, findTimelineHistory } from '../../core/postgres/timelines';
 import { type WalPosition } from '../../core/postgres/replication-types';
 import {
   type ReplayRange,
   bytesInReplayRange,
+  findSegmentTimeline,
   listTimelineWal,
 } from '../../core/backups/restore/replay-range';
 import { type WalEvent } from '../../core/backups/restore/wal-events';
 import { compareTimes } from './stop-search';
 import { type WalReader } from './wal-records';
 
-type Commit = Extract<WalEvent, { kind: 'end' }>;
+export type Commit = Extract<WalEvent, { kind: 'end' }>;
 
 /** Bounds a search, which can run while the cluster is down. */
 const MAX_SEGMENTS = 16;
 
-/** Returns null if the WAL has no commit from `lsn` on, and `unknown` if the search could not tell. */
+/** Returns null if the WAL has no matching commit from `lsn` on, and `unknown` if the search could not tell. */
 export async function findNextCommit(
   records: WalReader,
   wal: ReplayRange,
   lsn: Lsn,
+  isWanted: (commit: Commit) => boolean = () => true,
 ): Promise<Commit | 'unknown' | null> {
   const first = segmentNumberAtLsn(lsn, wal.segmentBytes);
   for (let number = first; bytesInReplayRange(wal, number) > 0; number += 1) {
-    if (
-      number === first + MAX_SEGMENTS ||
-      !wal.segments.some(({ from, to }) => from <= number && number <= to)
-    ) {
+    if (number === first + MAX_SEGMENTS || findSegmentTimeline(wal, number) === undefined) {
       return 'unknown';
     }
-    const found = (await readCommits(records, wal, number)).find((each) =>
-      hasReached(positionAt(wal, each.lsn), positionAt(wal, lsn), {
-        diverged: false,
-        unknown: false,
-      }),
-    );
+    const commits = await readCommits(records, wal, number);
+    const found = commits.find((each) => !precedes(wal, each.lsn, lsn) && isWanted(each));
     if (found !== undefined) return found;
     const end = await records.findEnd({ ...wal, endLsn: segmentEndLsn(number, wal.segmentBytes) });
     if (end?.damage != null && bytesInReplayRange(wal, number + 1) > 0) return 'unknown';
@@ -58,14 +53,9 @@ export async function findPreviousCommit(
 ): Promise<Commit | null> {
   const last = segmentNumberBeforeLsn(lsn, wal.segmentBytes);
   for (let number = last; number > last - MAX_SEGMENTS; number -= 1) {
-    if (!wal.segments.some(({ from, to }) => from <= number && number <= to)) break;
-    const found = (await readCommits(records, wal, number)).findLast(
-      (each) =>
-        !hasReached(positionAt(wal, each.lsn), positionAt(wal, lsn), {
-          diverged: true,
-          unknown: true,
-        }),
-    );
+    if (findSegmentTimeline(wal, number) === undefined) break;
+    const commits = await readCommits(records, wal, number);
+    const found = commits.findLast((each) => precedes(wal, each.lsn, lsn));
     if (found !== undefined) return found;
   }
   return null;

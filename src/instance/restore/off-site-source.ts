@@ -20,6 +20,7 @@ import { randomUUID } from 'node:crypto';
 
 export interface OffSiteSourceOptions extends Omit<OffSiteRepositoryOptions, 'spec'> {
   readonly cluster: string;
+  readonly binDirectory: string;
   /** The scratch directory in which the copy will be restored. */
   readonly root: string;
   readonly archive: Pick<Archive, 'database'>;
@@ -57,10 +58,11 @@ export async function withOffSiteSource<T>(
   const spoolDirectory = join(root, 'fetched-wal');
   const extractTo = join(root, randomUUID());
   try {
-    const { secretsDirectory, volume } = options;
+    const { secretsDirectory, volume, binDirectory } = options;
     const request = {
       order,
       directory,
+      binDirectory,
       extractTo,
       repository: { spec, secretsDirectory, volume },
       preferredSystem: archive.database?.systemIdentifier,

@@ -8,7 +8,7 @@ import {
   describeUnreachableRecoveryTarget,
   type RestorableArchive,
   type RestoreRequest,
-  findAbandonedTimelineAt,
+  withPosition,
 } from '../../core/backups/archive/choose-backup';
 import { filterSegmentsFrom } from '../../core/backups/archive/inventory';
 import { type SegmentInventory } from '../../core/model/types/archive';
@@ -35,6 +35,7 @@ import { type RecoveryWalBounds } from '../archive/recovery-source';
 import { type BackupCatalogue } from '../backup/catalogue';
 import { describeOmittedBranch } from './commit-search';
 import { predictReplayEnd } from './expected-end';
+import { locateTime, type TimeLocation } from './locate-time';
 import { resolveRecoveryTarget } from './resolve-target';
 import { type WalReader } from './wal-records';
 
@@ -115,36 +116,43 @@ export async function planRestore(
   }
 }
 
+/** Resolves the target to a position, and only then chooses the backup, by that position. */
 async function planWithin(
   restorable: ArchiveWithKnownPositions,
-  request: RestoreRequest,
+  requested: RestoreRequest,
   { records, completeUntilMs = null }: RestoreSources,
 ): Promise<RestorePlan> {
-  const { point } = request.target;
+  const { point } = requested.target;
   const { histories } = restorable;
-  const first = choose(request, restorable);
+  const located =
+    point.kind === 'time'
+      ? await locateTime(requested, point.time, { archive: restorable, records })
+      : null;
+  if (located !== null && 'because' in located) {
+    throw unreachable(requested.target, located.because);
+  }
+  const request = located?.request ?? requested;
+  const first = located?.choice ?? choose(request, restorable);
   if (point.kind === 'latest') requireAllWal(request, first, restorable);
-  const { timeline } = first;
   const resolution = await resolveRecoveryTarget(request, {
     choice: first,
-    // The search may go back to the oldest candidate.
-    wal: computeWalReplayRange(
-      request.target,
-      { ...first, backup: first.fallbacks.at(-1) ?? first.backup },
-      restorable,
-    ),
+    beforeLsn: located?.beforeLsn,
+    wal: first.wal,
     histories,
     records,
     completeUntilMs,
   });
   if (resolution.kind === 'refused') {
     const because = describeUnreachableRecoveryTarget(resolution.because, request, restorable);
-    throw unreachable(request.target, because, 'TargetNotReached');
+    const code = resolution.isInGap ? 'TargetUnreachable' : 'TargetNotReached';
+    throw unreachable(request.target, because, code);
   }
   const isBehindAll = resolution.isBehindAll === true;
   if (point.kind === 'time' && isBehindAll) requireAllWal(request, first, restorable);
-  const target = { ...resolution.request.target, timeline };
-  const choice = choose({ ...resolution.request, target }, restorable);
+  const target = { ...resolution.request.target, timeline: first.timeline };
+  const searchedLsn = resolution.stop?.lsn ?? first.replayRange.untilLsn;
+  const lsn = target.point.kind === 'lsn' ? target.point.lsn : searchedLsn;
+  const choice = choose(withPosition({ ...request, target }, lsn), restorable);
   const wal = { ...computeWalReplayRange(target, choice, restorable), histories };
   const expected = await predictReplayEnd(
     { target, wal, isBehindAll, backup: choice.backup, stop: resolution.stop },
@@ -152,7 +160,7 @@ async function planWithin(
   );
   if ('because' in expected) throw unreachable(request.target, expected.because, 'WalDamaged');
   const caveats = [
-    await describeTimelineChoice(request.target, expected, restorable, records),
+    await describeTimelineChoice(located, expected, restorable, records),
     resolution.caveat,
   ];
   const caveat = caveats.filter((each) => each !== null).join('; ') || null;
@@ -160,19 +168,22 @@ async function planWithin(
 }
 
 async function describeTimelineChoice(
-  target: RestoreTarget,
+  located: TimeLocation | null,
   stop: WalPosition,
   archive: RestorableArchive,
   records: WalReader,
 ): Promise<string | null> {
-  if (target.point.kind !== 'time' || target.timeline !== 'latest') return null;
-  const abandoned = findAbandonedTimelineAt(target, archive);
-  return abandoned === undefined
-    ? await describeOmittedBranch(records, archive, stop, target.point.time).catch(
-        (error: unknown) =>
-          `could not check earlier timelines for commits at that time: ${errorMessage(error)}`,
-      )
-    : `clients used timeline ${abandoned.timeline} at that time, until a restore replaced it at ${new Date(abandoned.untilMs).toISOString()}`;
+  if (located === null) return null;
+  const { abandoned, request } = located;
+  if (abandoned !== undefined) {
+    return `clients used timeline ${abandoned.timeline} at that time, until a restore replaced it at ${new Date(abandoned.untilMs).toISOString()}`;
+  }
+  const { point, timeline } = request.target;
+  if (point.kind !== 'time' || timeline !== 'latest') return null;
+  return await describeOmittedBranch(records, archive, stop, point.time).catch(
+    (error: unknown) =>
+      `could not check earlier timelines for commits at that time: ${errorMessage(error)}`,
+  );
 }
 
 function requireAllWal(

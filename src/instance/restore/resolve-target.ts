@@ -1,9 +1,14 @@
-/** Translates the user's recovery target into the one that is passed to PostgreSQL. */
-import { type RestoreRequest } from '../../core/backups/archive/choose-backup';
+/** Finds the position of the user's recovery target, and the target that is passed to PostgreSQL. */
+import { describeWalEnd, type RestoreRequest } from '../../core/backups/archive/choose-backup';
 import { type BaseBackup } from '../../core/backups/archive/backups';
-import { describeSegmentRange } from '../../core/backups/archive/inventory';
 import { segmentNumberBeforeLsn, segmentNumberAtLsn } from '../../core/backups/archive/wal-files';
-import { type TimelineHistoryFiles, listAbandonedTimelines } from '../../core/postgres/timelines';
+import { type Lsn } from '../../core/postgres/lsn';
+import { byTimelineThenLsn, positionAt, precedes } from '../../core/postgres/position';
+import {
+  type TimelineHistoryFiles,
+  listAbandonedTimelines,
+  listForks,
+} from '../../core/postgres/timelines';
 import { type ReplayRange } from '../../core/backups/restore/replay-range';
 import { describeRecoveryTarget } from '../../core/backups/restore/target';
 import { type RestoreTarget } from '../../core/model/types/restore';
@@ -31,11 +36,13 @@ export type RecoveryTargetResolution =
       /** The record at which recovery will stop, if the search found one. */
       readonly stop?: RecoveryStopPoint;
     }
-  | { readonly kind: 'refused'; readonly because: string };
+  | { readonly kind: 'refused'; readonly because: string; readonly isInGap?: true };
 
 interface ResolutionContext {
-  /** The backup and WAL selected for the originally requested target. */
+  /** The backups whose WAL is searched. The one to restore is chosen afterwards, by position. */
   readonly choice: SelectedBackup;
+  /** A position that the target is known to precede. */
+  readonly beforeLsn: Lsn | undefined;
   readonly wal: ReplayRange;
   readonly histories: TimelineHistoryFiles;
   readonly records: WalReader;
@@ -47,14 +54,9 @@ export async function resolveRecoveryTarget(
   context: ResolutionContext,
 ): Promise<RecoveryTargetResolution> {
   const { target } = request;
-  const { completeUntilMs: nowMs, choice, records } = context;
+  const { choice, records } = context;
   if (target.point.kind === 'latest' || target.point.kind === 'immediate') {
-    return { kind: 'placed', request, caveat: choice.caveat };
-  }
-  if (target.point.kind === 'time' && nowMs !== null && Date.parse(target.point.time) > nowMs) {
-    const now = new Date(nowMs).toISOString();
-    const because = `${describeRecoveryTarget(target)} is in the future (the current server time is ${now})`;
-    return { kind: 'refused', because };
+    return { kind: 'placed', request, caveat: null };
   }
   // The LSN of a transaction or named restore point is unknown, and may precede the newest backup.
   const backups = [choice.backup, ...choice.fallbacks];
@@ -66,12 +68,7 @@ export async function resolveRecoveryTarget(
     if (reused !== null) return reused;
     const unfinishedOperation = await findUncommittedDestructiveOperation(records, range, stop);
     if (unfinishedOperation !== null) return justBefore(unfinishedOperation, request, stop);
-    const placed = {
-      kind: 'placed',
-      request: { ...request, backup: backup.id },
-      caveat: null,
-      stop,
-    } as const;
+    const placed = { kind: 'placed', request, caveat: null, stop } as const;
     return mayEndAtTarget(target, stop, context.wal) ? { ...placed, isBehindAll: true } : placed;
   }
   return resolveTargetPastEnd(request, context);
@@ -117,9 +114,12 @@ const mayEndAtTarget = (
 function buildSearchRange(
   { stopLsn: fromLsn }: BaseBackup,
   next: BaseBackup | null,
-  { choice, wal }: ResolutionContext,
+  { choice, wal, beforeLsn }: ResolutionContext,
 ): WalSearchRange {
-  const endLsn = next?.stopLsn ?? choice.replayRange.untilLsn;
+  const { untilLsn } = choice.replayRange;
+  const endLsn =
+    next?.stopLsn ??
+    (beforeLsn !== undefined && precedes(wal, beforeLsn, untilLsn) ? beforeLsn : untilLsn);
   return { ...wal, fromLsn, last: segmentNumberBeforeLsn(endLsn, wal.segmentBytes) };
 }
 
@@ -148,7 +148,7 @@ function justBefore(
 /** Handles a recovery target that was not found in the available WAL. */
 function resolveTargetPastEnd(
   request: RestoreRequest,
-  { choice, wal: { segmentBytes }, histories, completeUntilMs }: ResolutionContext,
+  { choice, wal, histories, completeUntilMs }: ResolutionContext,
 ): RecoveryTargetResolution {
   const { target } = request;
   const { untilLsn, missingSegments } = choice.replayRange;
@@ -162,13 +162,27 @@ function resolveTargetPastEnd(
     const caveat = `WAL after ${untilLsn} is not replayed`;
     return { kind: 'placed', request, caveat, isBehindAll: true };
   }
-  if (missingSegments !== null) {
-    const because = `${targetDescription} is unreachable: replay ends at ${untilLsn} because the archive is missing ${describeSegmentRange(missingSegments, segmentBytes)}`;
+  if (
+    target.point.kind === 'time' &&
+    Date.parse(target.point.time) > (completeUntilMs ?? Infinity)
+  ) {
+    const now = new Date(completeUntilMs ?? 0).toISOString();
+    const because = `${targetDescription} is in the future (the current server time is ${now})`;
     return { kind: 'refused', because };
   }
-  const hasKnownEnd = listAbandonedTimelines(histories).some(
-    ({ timeline, endLsn }) => timeline === choice.timeline && endLsn !== null,
+  if (missingSegments !== null) {
+    const because = describeWalEnd(target, choice.replayRange, wal);
+    return { kind: 'refused', because, isInGap: true };
+  }
+  const abandoned = listAbandonedTimelines(histories).find(
+    (each) => each.timeline === choice.timeline,
   );
+  const hasKnownEnd =
+    abandoned === undefined
+      ? listForks(choice.timeline, histories).some(
+          ({ lsn }) => byTimelineThenLsn(positionAt(wal, lsn), positionAt(wal, untilLsn)) === 0,
+        )
+      : abandoned.endLsn !== null;
   if (target.point.kind === 'time' && completeUntilMs === null && !hasKnownEnd) {
     const because =
       `the archive contains no commit after ${targetDescription}, so it may not be complete up to that point. ` +

@@ -5,7 +5,7 @@
  */
 import { segmentNumberAtLsn, segmentStartLsn } from '../../core/backups/archive/wal-files';
 import { type Lsn } from '../../core/postgres/lsn';
-import { hasReached, positionAt } from '../../core/postgres/position';
+import { along, positionAt, precedes } from '../../core/postgres/position';
 import { type ReplayRange } from '../../core/backups/restore/replay-range';
 import { type RestoreTarget } from '../../core/model/types/restore';
 import {
@@ -57,21 +57,25 @@ export async function findRecoveryStopPoint(
 ): Promise<RecoveryStopPoint | null> {
   const { point, isExclusive } = target;
   const isIncluded = !isExclusive;
+  const stopAt = (mark: WalEvent | null, includes: boolean): RecoveryStopPoint | null =>
+    mark && { ...positionAt(range, mark.lsn), isIncluded: includes };
   switch (point.kind) {
     case 'time':
-      return await findTime(records, range, isBeyond(point.time, isExclusive));
-    case 'xid':
-      return await findMark(records, range, {
-        managers: ['Transaction'],
-        isMet: (mark) => mark.kind === 'end' && mark.xid === point.xid,
+      return stopAt(await findTime(records, range, isBeyond(point.time, isExclusive)), false);
+    case 'xid': {
+      const events = iterateEvents(records, range, 'Transaction');
+      return stopAt(
+        await findEvent(events, (mark) => mark.kind === 'end' && mark.xid === point.xid),
         isIncluded,
-      });
-    case 'name':
-      return await findMark(records, range, {
-        managers: ['XLOG'],
-        isMet: (mark) => mark.kind === 'name' && mark.name === point.name,
-        isIncluded: true,
-      });
+      );
+    }
+    case 'name': {
+      const events = iterateEvents(records, range, 'XLOG');
+      return stopAt(
+        await findEvent(events, (mark) => mark.kind === 'name' && mark.name === point.name),
+        true,
+      );
+    }
     case 'lsn': {
       const lsn = await firstFrom(records, range, point.lsn);
       return lsn === null ? null : { ...positionAt(range, lsn), isIncluded };
@@ -82,20 +86,15 @@ export async function findRecoveryStopPoint(
   }
 }
 
-/** Lists the restore points with this name in all segments of the range, in order. */
+/** Lists the restore points with this name in the range, in order. */
 export async function listRestorePoints(
   records: WalReader,
   range: WalSearchRange,
   name: string,
 ): Promise<readonly Lsn[]> {
-  const { fromLsn, segmentBytes, last } = range;
   const found: Lsn[] = [];
-  for (let from = segmentNumberAtLsn(fromLsn, segmentBytes); from <= last; from += BATCH_SEGMENTS) {
-    const to = Math.min(from + BATCH_SEGMENTS - 1, last);
-    const marks = await records.readEvents(range, { from, to }, ['XLOG']);
-    found.push(
-      ...marks.flatMap((mark) => (mark.kind === 'name' && mark.name === name ? mark.lsn : [])),
-    );
+  for await (const mark of iterateEvents(records, range, 'XLOG')) {
+    if (mark.kind === 'name' && mark.name === name) found.push(mark.lsn);
   }
   return found;
 }
@@ -140,35 +139,22 @@ async function findTime(
   records: WalReader,
   range: WalSearchRange,
   isMet: (mark: WalEvent) => boolean,
-): Promise<RecoveryStopPoint | null> {
-  const first = segmentNumberAtLsn(range.fromLsn, range.segmentBytes);
-  let [low, high] = [first, range.last + 1];
+): Promise<WalEvent | null> {
+  const iterateFrom = (number: number, last: number, batch?: number): AsyncIterable<WalEvent> => {
+    const fromLsn = along(range).furthest(
+      range.fromLsn,
+      segmentStartLsn(number, range.segmentBytes),
+    );
+    return iterateEvents(records, { ...range, fromLsn, last }, 'Transaction', batch);
+  };
+  let [low, high] = [segmentNumberAtLsn(range.fromLsn, range.segmentBytes), range.last + 1];
   while (high - low > 1) {
     const middle = Math.floor((low + high) / 2);
-    const end = await firstEnd(records, range, { from: middle, to: high - 1 });
+    const end = await findEvent(iterateFrom(middle, high - 1, 1), ({ kind }) => kind === 'end');
     if (end === null || isMet(end)) high = middle;
     else low = middle;
   }
-  return await findMark(
-    records,
-    { ...range, first: Math.max(first, low - 1) },
-    { managers: ['Transaction'], isMet, isIncluded: false },
-  );
-}
-
-async function firstEnd(
-  records: WalReader,
-  recoveryPath: ReplayRange,
-  { from, to }: { readonly from: number; readonly to: number },
-): Promise<WalEvent | null> {
-  for (let number = from; number <= to; number += 1) {
-    const marks = await records.readEvents(recoveryPath, { from: number, to: number }, [
-      'Transaction',
-    ]);
-    const end = marks.find(({ kind }) => kind === 'end');
-    if (end !== undefined) return end;
-  }
-  return null;
+  return await findEvent(iterateFrom(Math.max(0, low - 1), range.last), isMet);
 }
 
 /**
@@ -190,31 +176,25 @@ async function firstFrom(
   return null;
 }
 
-interface SearchCriteria {
-  readonly managers: readonly WalResourceManager[];
-  readonly isMet: (mark: WalEvent) => boolean;
-  readonly isIncluded: boolean;
+async function* iterateEvents(
+  records: WalReader,
+  range: WalSearchRange,
+  manager: WalResourceManager,
+  batch = BATCH_SEGMENTS,
+): AsyncGenerator<WalEvent> {
+  const { fromLsn, segmentBytes, last } = range;
+  for (let from = segmentNumberAtLsn(fromLsn, segmentBytes); from <= last; from += batch) {
+    const to = Math.min(from + batch - 1, last);
+    const events = await records.readEvents(range, { from, to }, [manager]);
+    yield* events.filter(({ lsn }) => !precedes(range, lsn, fromLsn));
+  }
 }
 
-async function findMark(
-  records: WalReader,
-  range: WalSearchRange & { readonly first?: number },
-  { managers, isMet, isIncluded }: SearchCriteria,
-): Promise<RecoveryStopPoint | null> {
-  const { fromLsn, segmentBytes, last } = range;
-  const first = range.first ?? segmentNumberAtLsn(fromLsn, segmentBytes);
-  for (let from = first; from <= last; from += BATCH_SEGMENTS) {
-    const to = Math.min(from + BATCH_SEGMENTS - 1, last);
-    const marks = await records.readEvents(range, { from, to }, managers);
-    const found = marks.find(
-      (mark) =>
-        hasReached(positionAt(range, mark.lsn), positionAt(range, fromLsn), {
-          diverged: false,
-          unknown: false,
-        }) && isMet(mark),
-    );
-    if (found !== undefined) return { ...positionAt(range, found.lsn), isIncluded };
-  }
+async function findEvent(
+  events: AsyncIterable<WalEvent>,
+  isMet: (event: WalEvent) => boolean,
+): Promise<WalEvent | null> {
+  for await (const event of events) if (isMet(event)) return event;
   return null;
 }
 
@@ -222,7 +202,7 @@ async function findMark(
  * Replay stops before the first transaction that ended after the target time (xlogrecovery.c,
  * `recoveryStopsBefore`).
  */
-const isBeyond =
+export const isBeyond =
   (time: string, isExclusive: boolean) =>
   (mark: WalEvent): boolean =>
     mark.kind === 'end' && compareTimes(mark.at, time) >= (isExclusive ? 0 : 1);

@@ -6,14 +6,18 @@
  * damaged, in an archive tier or encrypted with an unknown key are marked unreadable, and the planner
  * decides whether the restore needs them.
  */
-import { mkdir, open, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, open, readFile, rename, rm, truncate, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { buffer, text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { gunzip } from 'node:zlib';
 import { type OffSiteRepository } from '../../adapters/stores/off-site-repository';
 import { type RestoreRequest } from '../../core/backups/archive/choose-backup';
-import { DEFAULT_WAL_SEGMENT_BYTES } from '../../core/backups/archive/wal-files';
+import {
+  DEFAULT_WAL_SEGMENT_BYTES,
+  formatWalFileName,
+  type WalFile,
+} from '../../core/backups/archive/wal-files';
 import { type Backup } from '../../core/model/types/backup';
 import { parseBackupMetadata } from '../../adapters/stored/backup-metadata';
 import { errorMessage, hasErrorCode, OperatingError } from '../../core/base/errors';
@@ -184,6 +188,31 @@ export class OffSiteStoreReader implements RemoteDatabaseArchive {
     await verifyDownloadedWalChecksum(item, `${path}.unverified`);
     await rename(`${path}.unverified`, path);
     return path;
+  }
+
+  /** Downloads a segment, or takes its open copy, and writes it to `path`. Returns false if there is neither. */
+  async fetchForRestore(file: WalFile, path: string): Promise<boolean> {
+    const name = formatWalFileName(file);
+    const segmentBytes = DEFAULT_WAL_SEGMENT_BYTES;
+    const named = new Map([...this.items].filter(([item]) => item.includes(name)));
+    for (const stored of iterateRemoteWalFiles(named, ({ segment }) => segment !== null)) {
+      if (!isRemoteFileAvailable(this, stored.item)) continue;
+      await this.withRun(stored.item, async (run) => {
+        const from = await this.readSegment(stored.item, run);
+        const problem = await extractWalFile({
+          path: from,
+          stored,
+          destination: path,
+          segmentBytes,
+        });
+        if (problem !== null) throw damaged(stored.item, problem);
+      });
+      if (!this.unreadable.has(stored.item)) return true;
+    }
+    if (!this.openBytes.get(OPEN_SEGMENT_PREFIX + name)) return false;
+    await copyFile(join(this.folder, OPEN_SEGMENT_PREFIX + name), path);
+    await truncate(path, segmentBytes);
+    return true;
   }
 
   async #list(): Promise<void> {

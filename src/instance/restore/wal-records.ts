@@ -5,9 +5,9 @@
 import { randomUUID } from 'node:crypto';
 import { mkdir, rm, truncate, writeFile, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { parseCheckpointTime } from '../../adapters/postgres/wal-record';
 import { runPgWaldump } from '../../adapters/postgres/waldump';
 import { findSegmentEnd } from '../../core/backups/archive/segment-end';
-import { type SegmentRange } from '../../core/model/types/archive';
 import {
   formatSegmentName,
   segmentNumberAtLsn,
@@ -16,9 +16,13 @@ import {
   type WalFile,
   segmentNumberBeforeLsn,
 } from '../../core/backups/archive/wal-files';
-import { advanceLsn, type Lsn } from '../../core/postgres/lsn';
+import { advanceLsn, offsetInSegment, type Lsn } from '../../core/postgres/lsn';
 import { WAL_LONG_PAGE_HEADER } from '../../core/postgres/wal-layout';
-import { type ReplayRange, bytesInReplayRange } from '../../core/backups/restore/replay-range';
+import {
+  type ReplayRange,
+  bytesInReplayRange,
+  findSegmentTimeline,
+} from '../../core/backups/restore/replay-range';
 import {
   parseWalRecordLsn,
   parseWalEvent,
@@ -45,7 +49,10 @@ export interface EndOfRecords {
   readonly isPadded?: boolean;
 }
 
-export type WalReader = Pick<WalRecordReader, 'readEvents' | 'firstFrom' | 'findEnd'>;
+export type WalReader = Pick<
+  WalRecordReader,
+  'readEvents' | 'firstFrom' | 'findEnd' | 'readCheckpointTime'
+>;
 
 /** Size of the segment cache. A search reads the same segments repeatedly. */
 const MAX_CACHED_SEGMENTS = 12;
@@ -92,7 +99,7 @@ class WalRecordReader {
   ): Promise<readonly WalEvent[]> {
     const marks: WalEvent[] = [];
     let first = to + 1;
-    while (first > from && rangeOf(recoveryPath, first - 1) !== undefined) first -= 1;
+    while (first > from && findSegmentTimeline(recoveryPath, first - 1) !== undefined) first -= 1;
     if (first > to) return marks;
     const endLsn = segmentEndLsn(to, recoveryPath.segmentBytes);
     const options = [
@@ -124,12 +131,31 @@ class WalRecordReader {
     return found;
   }
 
+  /**
+   * Finds the first checkpoint record from `lsn` to the end of its segment, and returns the time at which
+   * that checkpoint began, which pg_waldump does not print. Returns null if there is no such record.
+   */
+  async readCheckpointTime(wal: ReplayRange, lsn: Lsn): Promise<number | null> {
+    const { segmentBytes } = wal;
+    const number = segmentNumberAtLsn(lsn, segmentBytes);
+    const end = `--end=${advanceLsn(segmentEndLsn(number, segmentBytes), BEYOND_BYTES)}`;
+    let offset = segmentBytes;
+    const range = { from: number, to: number, startLsn: lsn };
+    await this.#read(wal, range, [end, '--rmgr=XLOG'], (line) => {
+      const found = /desc: CHECKPOINT_(ONLINE|SHUTDOWN)/.test(line) && parseWalRecordLsn(line);
+      if (found) offset = Math.min(offset, offsetInSegment(found, number, segmentBytes));
+    });
+    if (offset === segmentBytes) return null;
+    const files = [number, number + 1].map((each) => readFile(this.#pathOf(each, segmentBytes)));
+    return parseCheckpointTime(Buffer.concat(await Promise.all(files)), offset, segmentBytes);
+  }
+
   /** Finds the end of the last complete record in the range, or returns null if there is none. */
   async findEnd(wal: ReplayRange): Promise<EndOfRecords | null> {
     const { segmentBytes } = wal;
     let isPadded = false;
     for (let number = segmentNumberBeforeLsn(wal.endLsn, segmentBytes); ; number -= 1) {
-      const timeline = rangeOf(wal, number)?.timeline;
+      const timeline = findSegmentTimeline(wal, number);
       if (timeline === undefined) return null;
       await this.#cacheSegment(wal, number);
       const start = segmentStartLsn(number, segmentBytes);
@@ -179,7 +205,7 @@ class WalRecordReader {
    */
   async #cacheSegment(wal: ReplayRange, number: number): Promise<void> {
     const { segmentBytes } = wal;
-    const timeline = rangeOf(wal, number)?.timeline ?? 0;
+    const timeline = findSegmentTimeline(wal, number) ?? 0;
     let key = `${timeline} ${bytesInReplayRange(wal, number)}`;
     const isCached = this.#cached.get(number) === key;
     this.#cached.delete(number);
@@ -212,6 +238,3 @@ async function writeEmptySegment(path: string, segmentBytes: number): Promise<vo
   await writeFile(path, header, { mode: 0o600 });
   await truncate(path, segmentBytes);
 }
-
-const rangeOf = ({ segments }: ReplayRange, number: number): SegmentRange | undefined =>
-  segments.find(({ from, to }) => from <= number && number <= to);

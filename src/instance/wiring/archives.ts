@@ -54,7 +54,7 @@ export async function openArchives(base: BaseDependencies): Promise<Archives> {
   });
   await archive.server.listen();
   const { cluster, secretsDirectory, remoteVolume } = environment;
-  const offSite = { cluster, secretsDirectory, volume: remoteVolume };
+  const offSite = { cluster, secretsDirectory, volume: remoteVolume, binDirectory };
   const recall = new OffSiteRecall({
     ...offSite,
     archive,

@@ -1,8 +1,31 @@
 import { expect } from 'chai';
-import { computeRecordEndLsn } from '../../../src/adapters/postgres/wal-record';
+import {
+  computeRecordEndLsn,
+  parseCheckpointTime,
+} from '../../../src/adapters/postgres/wal-record';
 import { segmentNameAtLsn } from '../../../src/core/backups/archive/wal-files';
 
 const SEGMENT_BYTES = 16 * 1024 * 1024;
+
+describe('the time of a checkpoint record', () => {
+  it('is read wherever a page or a segment ends within the record', () => {
+    const segmentBytes = 2 * 8192;
+    const record = Buffer.alloc(114, 0xee);
+    record.writeUInt32LE(record.length);
+    record.writeBigInt64LE(1_800_000_000n, 90);
+    for (const [pageEnd, headerBytes] of [
+      [8192, 24],
+      [segmentBytes, 40],
+    ] as const) {
+      for (let before = 8; before <= 128; before += 8) {
+        const wal = Buffer.alloc(2 * segmentBytes, 0xff);
+        const copied = record.copy(wal, pageEnd - before, 0, before);
+        record.copy(wal, pageEnd + headerBytes, copied);
+        expect(parseCheckpointTime(wal, pageEnd - before, segmentBytes)).to.equal(1.8e12);
+      }
+    }
+  });
+});
 
 describe('the end of a WAL record', () => {
   const rows: readonly {

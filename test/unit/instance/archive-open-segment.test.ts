@@ -252,7 +252,7 @@ describe('archive lag', () => {
 
 describe('a restore from an archive with an open segment', () => {
   const world = {
-    ...{ segmentBytes: DEFAULT_WAL_SEGMENT_BYTES, histories: {}, milestones: [] },
+    ...{ segmentBytes: DEFAULT_WAL_SEGMENT_BYTES, histories: {} },
     backups: [backup('a', 2)],
   };
   const latest = {
@@ -265,14 +265,14 @@ describe('a restore from an archive with an open segment', () => {
     backup: null,
   } as const;
 
-  it('reaches into the open segment but requires only complete segments', () => {
+  it('reaches into the open segment', () => {
     const partialSegmentEnds = [{ timeline: 1, lsn: position(8.25) }];
     const choice = chooseBackup(latest, {
       ...world,
       inventory: archive([1, 0, 8]),
       partialSegmentEnds,
     });
-    expect(choice).to.deep.include({ kind: 'chosen', walEndsAtLsn: position(8) });
+    expect(choice).to.have.nested.property('wal.endLsn', position(8.25));
     expect(choice).to.have.nested.property('replayRange.untilLsn', position(8.25));
   });
 

@@ -20,6 +20,7 @@ import { expect } from 'chai';
 import sinon from 'sinon';
 import { createLogger } from 'winston';
 import { lsnToBytes } from '../../../src/core/postgres/lsn';
+import { failureOf } from '../../support/failure';
 import fc from '../../support/properties';
 import { archive, HOUR_MS, MORNING_MS, position } from '../core/backups/archive-world';
 
@@ -58,6 +59,7 @@ class World {
           } as const;
         }),
       ),
+    readCheckpointTime: () => Promise.resolve(MORNING_MS),
     firstFrom: () => Promise.resolve(null),
     findEnd: ({ endLsn }) =>
       Promise.resolve({
@@ -70,7 +72,6 @@ class World {
     contents: (): Promise<AvailableWal> =>
       Promise.resolve({
         segmentBytes,
-        milestones: [],
         inventory: archive(
           ...this.commits.map((each, index) => [index + 1, 0, each.length] as const),
         ),
@@ -140,6 +141,22 @@ describe('a target time', () => {
       }
     });
     await fc.assert(property, { numRuns: 300 });
+  });
+
+  it('stays on the restored timeline after a restore during which the clock was fast', async () => {
+    const world = new World();
+    world.commits[0]!.push(1, 2);
+    sinon.useFakeTimers({ toFake: ['Date'], now: new Date(time(100)) });
+    await world.restore(1.5);
+    world.commits[1]!.push(4, 5);
+    const plans = await Promise.all([2.5, 4.5].map((hours) => world.plan(hours)));
+    expect(plans.map(({ commits }) => commits)).to.deep.equal([
+      [1, 2],
+      [1, 4],
+    ]);
+    // Only the first segments of the restored timeline are searched.
+    world.commits[1]!.push(...Array.from({ length: 20 }, (_, index) => 6 + index));
+    expect((await failureOf(world.plan(2.5))).message).to.include('the clock was set back');
   });
 
   it('names the omitted timeline if an earlier version made the restore', async () => {

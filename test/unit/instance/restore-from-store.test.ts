@@ -140,6 +140,7 @@ describe('reading an off-site store', () => {
     const { systemIdentifier, end } = await downloadOffSiteArchive(order, {
       remote,
       directory,
+      binDirectory: '',
       signal,
       ...quiet,
     });
@@ -313,6 +314,18 @@ describe('reading an off-site store', () => {
     });
   }
 
+  it("takes the end of a timeline from its successor's first segment, open or complete", async () => {
+    const first = { target: { latest: true, timeline: 1 } };
+    await history(2, [4 + 0x200 / DEFAULT_WAL_SEGMENT_BYTES]);
+    expect((await failureOf(fetch(first))).message).to.include('timeline 1 continued to 0/4000200');
+    await open(2, 4);
+    expect(await fetch(first)).to.equal('b2 to 0/4000200 on 1');
+    await Promise.all([segment(2, 4), segment(2, 5)]);
+    expect(await fetch(first)).to.equal('b2 to 0/4000200 on 1');
+    const names = readdirSync(join(root, 'fetched/7/wal', nameOf(2, 4).slice(0, 16)));
+    expect(names.map((name) => name.slice(0, 24))).to.deep.equal([nameOf(2, 4)]);
+  });
+
   for (const [title, upload] of Object.entries({ readable: {}, unreadable: { key } })) {
     it(`asks for a backup if there is a newer ${title} database`, async () => {
       await backup(1, 5, { ...upload, database: '8' });
@@ -350,6 +363,7 @@ describe('reading an off-site store', () => {
       {
         remote: new OffSiteRepository(store, [KEY]),
         directory: join(root, 'fetched'),
+        binDirectory: '',
         signal,
         onProgress: () => undefined,
         log: createLogger({ silent: true }),

@@ -6,7 +6,10 @@ import {
   parseRecoveryTarget,
   type RecoveryTargetDocument,
 } from '../../../src/core/backups/restore/target';
-import { DEFAULT_WAL_SEGMENT_BYTES } from '../../../src/core/backups/archive/wal-files';
+import {
+  DEFAULT_WAL_SEGMENT_BYTES,
+  segmentNumberAtLsn,
+} from '../../../src/core/backups/archive/wal-files';
 import { type AvailableWal } from '../../../src/instance/archive/archive';
 import { planRestore } from '../../../src/instance/restore/plan';
 import { failureOf } from '../../support/failure';
@@ -48,7 +51,6 @@ const WORLD: AvailableWal = {
   segmentBytes: DEFAULT_WAL_SEGMENT_BYTES,
   inventory: archive([1, 0, 20]),
   histories: {},
-  milestones: [],
 };
 const BACKUPS = [stored('a', 1), stored('b', 4), stored('c', 10)];
 const BRANCHED = {
@@ -68,6 +70,8 @@ const records: WalReader = {
           ]
         : [],
     ),
+  readCheckpointTime: (_, lsn) =>
+    Promise.resolve(MORNING_MS + segmentNumberAtLsn(lsn, DEFAULT_WAL_SEGMENT_BYTES) * HOUR_MS),
   firstFrom: (_, lsn) => Promise.resolve(lsn),
   findEnd: ({ endLsn }) => Promise.resolve({ lsn: endLsn, damage: null }),
 };
@@ -167,7 +171,7 @@ describe('restore planning', () => {
     },
     {
       name: 'rejects a target before the first backup',
-      target: { time: hour(1.25) },
+      target: { time: hour(0.75) },
       plan: 'is before the end of the oldest usable backup. The recovery window on timeline 1 starts at 0/1800000',
     },
     {
@@ -217,7 +221,36 @@ describe('restore planning', () => {
       backup: 'a',
       contents: BRANCHED,
       backups: BACKUPS.slice(0, 2),
-      plan: ['a', 1, 10],
+      plan: ['a', 1, 10.5],
+    },
+    {
+      name: 'replays a timeline that ended in a failover to its fork',
+      target: { latest: true, timeline: 1 },
+      contents: BRANCHED,
+      plan: ['c', 1, 10.5],
+    },
+    {
+      name: 'finds the end of a timeline after two promotions within one segment',
+      target: { latest: true, timeline: 1 },
+      contents: {
+        ...WORLD,
+        inventory: archive([1, 0, 11], [3, 12, 20]),
+        histories: { 2: [timelineEnd(1, 12.25)], 3: [timelineEnd(1, 12.25), timelineEnd(2, 12.5)] },
+      },
+      plan: ['c', 1, 12.25],
+    },
+    {
+      name: 'follows the WAL that a former primary archived after the fork',
+      target: { latest: true, timeline: 1 },
+      contents: { ...BRANCHED, inventory: archive([1, 0, 12], [2, 10, 20]) },
+      plan: ['c', 1, 13],
+    },
+    {
+      name: "never takes WAL after a fork from the successor's segment",
+      target: { latest: true, timeline: 1 },
+      contents: BRANCHED,
+      backups: [stored('a', 1), stored('late', 10.25)],
+      plan: ['late', 1, 10.75],
     },
     {
       name: "takes the newest backup's timeline as current, although an abandoned one has a higher LSN",

@@ -46,6 +46,7 @@ const reader: WalReader = {
     };
     return await Promise.resolve(MARKS.filter(isIn));
   },
+  readCheckpointTime: () => Promise.resolve(null),
   findEnd: ({ endLsn }) => Promise.resolve({ lsn: endLsn, damage: null }),
   firstFrom: async (_, lsn) =>
     await Promise.resolve(MARKS.find((mark) => compareLsn(mark.lsn, lsn) >= 0)?.lsn ?? null),
@@ -64,7 +65,7 @@ const plan = async (
   const parsed = parseRecoveryTarget(document);
   if (parsed.kind === 'findings') throw new Error(JSON.stringify(parsed.findings));
   const contents = {
-    ...{ segmentBytes: DEFAULT_WAL_SEGMENT_BYTES, histories: {}, milestones: [] },
+    ...{ segmentBytes: DEFAULT_WAL_SEGMENT_BYTES, histories: {} },
     inventory: archive([1, 0, 19]),
   };
   const backups = [stored('a', 1), stored('b', 12.07)] as never;

@@ -35,8 +35,7 @@ export interface BaseBackup {
   readonly stopLsn: Lsn;
   /** The timeline at the end of the backup. A standby can switch timelines during a backup. */
   readonly timeline: number;
-  /** The start time of the backup, in milliseconds since the Unix epoch. */
-  readonly startedAtMs: number;
+  /** By the clock of the server that took the backup, so it says nothing certain about its commits. */
   readonly stoppedAtMs: number;
   /**
    * True if the backup includes the WAL from `startLsn` to `stopLsn` and can therefore be restored
@@ -49,10 +48,9 @@ export interface BaseBackup {
 export const selectBaseBackups = (
   backups: readonly Omit<BackupSummary, 'retention'>[],
 ): readonly BaseBackup[] =>
-  backups.flatMap(({ id, parent, method, wal, startedAt, stoppedAt, verification }) => {
+  backups.flatMap(({ id, parent, method, wal, stoppedAt, verification }) => {
     if (!isPhysicalBackup(method) || wal === null || verification?.problem != null) return [];
-    const [startedAtMs, stoppedAtMs] = [Date.parse(startedAt), Date.parse(stoppedAt)];
-    return [{ id, parent, ...wal, startedAtMs, stoppedAtMs, hasOwnWal: true }];
+    return [{ id, parent, ...wal, stoppedAtMs: Date.parse(stoppedAt), hasOwnWal: true }];
   });
 
 /** Like `selectBaseBackups`, but also omits the backups whose verification has not finished. */

@@ -1,33 +1,27 @@
 /**
- * Chooses the backup for a restore: the newest usable backup that ends before the recovery target.
+ * Chooses the backup for a restore: the newest usable backup that ends before the target's position.
  * An older backup would not help, because it needs all the same WAL segments plus earlier ones. If
  * the target is unreachable, the result explains why and describes the recovery window.
  */
 import { type Lsn } from '../../postgres/lsn';
-import { hasReached, latestPosition, positionAt, type WalSource } from '../../postgres/position';
+import { precedes } from '../../postgres/position';
 import {
   newestTimelineHistory,
   findTimelineHistory,
-  isInTimelineHistory,
   type TimelineHistoryFiles,
-  listAbandonedTimelines,
-  type TimelineHistory,
 } from '../../postgres/timelines';
-import { type AbandonedTimeline } from '../../postgres/replication-types';
+import { type RecoveryStart, type ReplayRange } from '../restore/replay-range';
 import { describeRecoveryTarget } from '../restore/target';
-import { type RestoreTarget } from '../../model/types/restore';
+import { extendToFork } from '../restore/timeline-end';
+import { type RestorePoint, type RestoreTarget } from '../../model/types/restore';
 import {
-  segmentRangeEndLsn,
   sortByStopLsn,
   isUsableBackup,
   type ArchiveContents,
   type BaseBackup,
   type UsableBackup,
 } from './backups';
-import { describeSegmentRange, intersectSegmentInventories } from './inventory';
-import { type SegmentInventory } from '../../model/types/archive';
-import { segmentEndLsn, segmentStartLsn } from './wal-files';
-import { filterSegmentsByTimelineHistory } from './lineage-segments';
+import { describeSegmentRange } from './inventory';
 import { computeRecoveryWindow, type RecoveryWindow } from './window';
 
 export interface RestoreRequest {
@@ -38,123 +32,82 @@ export interface RestoreRequest {
 
 export interface RestorableArchive extends ArchiveContents {
   readonly histories: TimelineHistoryFiles;
-  /**
-   * Timestamped WAL positions. Together with the backups' stop positions, they are used to estimate
-   * whether a target time is reachable.
-   */
-  readonly milestones: readonly TimestampedWalPosition[];
-}
-
-/** Records that a timeline's WAL had reached at least `lsn` by `atMs`. */
-export interface TimestampedWalPosition {
-  readonly timeline: number;
-  readonly lsn: Lsn;
-  readonly atMs: number;
 }
 
 export type BackupSelection =
-  | {
+  | (RecoveryStart & {
       readonly kind: 'chosen';
-      readonly backup: BaseBackup;
       /**
        * The target timeline. It is always passed to PostgreSQL as a number rather than as `latest`;
        * see `newestTimelineHistory`.
        */
       readonly timeline: number;
-      /** The archived segments in the target timeline's history. There may be gaps. */
-      readonly segments: SegmentInventory;
-      /** A lower bound for the LSN at which the WAL ends. */
-      readonly walEndsAtLsn: Lsn | null;
-      /**
-       * The last LSN that recovery from this backup can reach, and any missing segments that
-       * prevent further replay.
-       */
-      readonly replayRange: Pick<UsableBackup, 'untilLsn' | 'missingSegments'>;
-      /** Why a recovery to the end of the WAL stops early, or null. */
-      readonly caveat: string | null;
       /** Fallback backups, newest first, in case the target precedes the chosen one. */
       readonly fallbacks: readonly BaseBackup[];
-    }
+    })
   | { readonly kind: 'refused'; readonly because: string };
 
+/** The targets whose position only a search of the WAL reveals. */
+const SEARCHED: readonly RestorePoint['kind'][] = ['time', 'xid', 'name'];
+
+/** The same request, with a position as its target. */
+export const withPosition = (request: RestoreRequest, lsn: Lsn): RestoreRequest => ({
+  backup: request.backup,
+  target: { ...request.target, point: { kind: 'lsn', lsn } },
+});
+
 /**
- * Chooses the backup to restore.
- *
- * The LSN of a transaction or named restore point is not known in advance, so the newest backup is
- * chosen, and the WAL of the older ones is searched if necessary.
- *
- * `latest` selects the highest timeline or, for a target time, the one that was current at that time.
+ * Chooses the backup to restore. If the target has no position yet, the result lists the candidates,
+ * and the caller must choose again with the position that it finds in their WAL.
  */
 export function chooseBackup(request: RestoreRequest, archive: RestorableArchive): BackupSelection {
-  const timeline = resolveTargetTimeline(request, archive);
-  const window = computeRecoveryWindow(archive, archive.histories, timeline);
-  const usable = window.backups.filter(isUsableBackup).toReversed();
-  const lineage = findTimelineHistory(timeline, archive.histories);
+  const { target } = request;
+  const { point } = target;
+  const { window, wal } = surveyTimeline(request, archive);
+  const { timeline } = window;
   const refuse = (because: string): BackupSelection => ({
     kind: 'refused',
     because: `${because}. ${describeRecoveryWindow(window, archive)}`,
   });
-  if (lineage === null) return refuse(noBackupReason(request, window));
-  const before = usable.filter(({ backup }) => endsBefore(backup, request, lineage));
-  const chosen =
-    request.backup === null ? before[0] : before.find(({ backup }) => backup.id === request.backup);
-  if (chosen === undefined) return refuse(noBackupReason(request, window));
-
-  const { target } = request;
+  const [chosen, ...older] = window.backups
+    .filter(isUsableBackup)
+    .filter(({ backup }) => backup.id === (request.backup ?? backup.id))
+    .filter(({ backup }) => point.kind !== 'lsn' || !precedes(window, point.lsn, backup.stopLsn))
+    .toReversed();
+  if (chosen === undefined || wal === null) return refuse(noBackupReason(request, window));
   const { backup, untilLsn, missingSegments } = chosen;
-  const end = describeEnd(chosen, archive);
-  if (isKnownToBeBeyond(target, untilLsn, lineage, archive)) {
-    return refuse(`the recovery target (${describeRecoveryTarget(target)}) is unreachable: ${end}`);
+  if (point.kind === 'lsn' && precedes(window, untilLsn, point.lsn)) {
+    return refuse(describeWalEnd(target, chosen, archive));
   }
-  const isSearched = request.backup === null && hasUnknownPosition(request);
-  const segments = intersectSegmentInventories(
-    filterSegmentsByTimelineHistory(lineage, archive.segmentBytes),
-    archive.inventory,
-  );
-  return {
-    kind: 'chosen',
-    backup,
-    timeline,
-    segments,
-    walEndsAtLsn: walEndLowerBound(segments, chosen, archive),
-    replayRange: { untilLsn, missingSegments },
-    caveat: target.point.kind === 'latest' && missingSegments !== null ? end : null,
-    fallbacks: isSearched ? before.slice(1).map((each) => each.backup) : [],
-  };
+  const fallbacks = SEARCHED.includes(point.kind) ? older.map((each) => each.backup) : [];
+  const replayRange = { untilLsn, missingSegments };
+  return { kind: 'chosen', backup, timeline, wal, replayRange, fallbacks };
 }
 
-/**
- * Returns a lower bound for the end of the WAL. The contents of a partially archived segment are
- * ignored, because even its first record may be incomplete.
- */
-function walEndLowerBound(
-  segments: SegmentInventory,
-  { backup, untilLsn }: UsableBackup,
+function surveyTimeline(
+  request: RestoreRequest,
   archive: RestorableArchive,
-): Lsn | null {
-  const last = segments.at(-1);
-  if (last === undefined) return untilLsn;
-  const { segmentBytes } = archive;
-  const endLsn = segmentEndLsn(last.to, segmentBytes);
-  const [archivedLsn, ownLsn] =
-    segmentRangeEndLsn(last, archive) === endLsn
-      ? [endLsn, untilLsn]
-      : [segmentStartLsn(last.to, segmentBytes), backup.stopLsn];
-  return latestPosition(positionAt(last, archivedLsn), positionAt(last, ownLsn)).lsn;
+): { readonly window: RecoveryWindow; readonly wal: ReplayRange | null } {
+  const { histories } = archive;
+  const timeline = resolveTargetTimeline(request, archive);
+  const lineage = findTimelineHistory(timeline, histories);
+  const { contents = archive, wal = null } = lineage
+    ? extendToFork(lineage, archive, histories)
+    : {};
+  return { window: computeRecoveryWindow(contents, histories, timeline), wal };
 }
 
 /**
- * Builds the error message for a recovery target that turned out to be unreachable after the backup
- * was chosen. The message includes the recovery window.
+ * Builds the error message for a target that a search of the WAL showed to be unreachable. A null
+ * reason means that all candidates end after it. The message includes the recovery window.
  */
 export function describeUnreachableRecoveryTarget(
-  because: string,
+  because: string | null,
   request: RestoreRequest,
   archive: RestorableArchive,
 ): string {
-  const timeline = resolveTargetTimeline(request, archive);
-  const window = computeRecoveryWindow(archive, archive.histories, timeline);
-  return `${because}. ${describeRecoveryWindow(window, archive)}`;
+  const { window } = surveyTimeline(request, archive);
+  return `${because ?? noBackupReason(request, window)}. ${describeRecoveryWindow(window, archive)}`;
 }
 
 /**
@@ -167,49 +120,10 @@ export function resolveTargetTimeline(
 ): number {
   if (typeof target.timeline === 'number') return target.timeline;
   const newest = newestTimelineHistory(archive.histories).timeline;
-  if (target.timeline === 'latest') {
-    return findAbandonedTimelineAt(target, archive)?.timeline ?? newest;
-  }
+  if (target.timeline === 'latest') return newest;
   const named = archive.backups.find((backup) => backup.id === id);
   return (named ?? sortByStopLsn(archive.backups).at(-1))?.timeline ?? newest;
 }
-
-/** Returns the timeline that clients used at a target time, if a restore has since abandoned it. */
-export function findAbandonedTimelineAt(
-  { point }: RestoreTarget,
-  { histories, backups, milestones }: RestorableArchive,
-): AbandonedTimeline | undefined {
-  if (point.kind !== 'time') return undefined;
-  const atMs = Date.parse(point.time);
-  // A fast clock during the restore must not assign later times to the abandoned timeline.
-  const inUse = [
-    ...backups.filter(({ stoppedAtMs }) => stoppedAtMs <= atMs),
-    ...milestones.filter((each) => each.atMs <= atMs),
-  ];
-  return listAbandonedTimelines(histories).find(
-    ({ sinceMs, untilMs, successor }) =>
-      sinceMs <= atMs && atMs < untilMs && inUse.every(({ timeline }) => timeline < successor),
-  );
-}
-
-/**
- * Returns false if the backup is known to end after the recovery target. PostgreSQL would fail in
- * that case with "requested recovery stop point is before consistent recovery point".
- */
-function endsBefore(backup: BaseBackup, { target }: RestoreRequest, lineage: WalSource): boolean {
-  const { point } = target;
-  if (point.kind === 'time') return backup.stoppedAtMs <= Date.parse(point.time);
-  return (
-    point.kind !== 'lsn' ||
-    hasReached(positionAt(lineage, point.lsn), positionAt(backup, backup.stopLsn), {
-      diverged: false,
-      unknown: false,
-    })
-  );
-}
-
-const hasUnknownPosition = ({ target }: RestoreRequest): boolean =>
-  target.point.kind === 'xid' || target.point.kind === 'name';
 
 function noBackupReason({ target, backup: id }: RestoreRequest, window: RecoveryWindow): string {
   const newest = window.backups.at(-1);
@@ -227,37 +141,17 @@ function noBackupReason({ target, backup: id }: RestoreRequest, window: Recovery
   return `no backup can be used to recover to timeline ${window.timeline}. The newest backup is unusable because ${because}`;
 }
 
-/** Whether the target is known to lie after `untilLsn`. Otherwise, the WAL must be searched for it. */
-function isKnownToBeBeyond(
-  { point }: RestoreTarget,
-  untilLsn: Lsn,
-  lineage: TimelineHistory,
-  { backups, milestones }: RestorableArchive,
-): boolean {
-  const end = positionAt(lineage, untilLsn);
-  if (point.kind === 'lsn') {
-    return !hasReached(end, positionAt(lineage, point.lsn), { diverged: false, unknown: false });
-  }
-  if (point.kind !== 'time') return false;
-  const stops = backups.map(({ timeline, stopLsn: lsn, stoppedAtMs: atMs }) => ({
-    timeline,
-    lsn,
-    atMs,
-  }));
-  return [...milestones, ...stops].some(
-    (each) =>
-      each.atMs <= Date.parse(point.time) &&
-      isInTimelineHistory(each, lineage) &&
-      !hasReached(end, each, { diverged: true, unknown: true }),
-  );
-}
-
-function describeEnd(
-  { untilLsn, missingSegments }: UsableBackup,
-  { segmentBytes }: ArchiveContents,
+/** Explains that a target lies after the end of a backup's replay range. */
+export function describeWalEnd(
+  target: RestoreTarget,
+  { untilLsn, missingSegments }: Pick<UsableBackup, 'untilLsn' | 'missingSegments'>,
+  { segmentBytes }: Pick<ArchiveContents, 'segmentBytes'>,
 ): string {
-  if (missingSegments === null) return `the archived WAL ends at ${untilLsn}`;
-  return `replay ends at ${untilLsn} because the archive is missing ${describeSegmentRange(missingSegments, segmentBytes)}`;
+  const end =
+    missingSegments === null
+      ? `the archived WAL ends at ${untilLsn}`
+      : `replay ends at ${untilLsn} because the archive is missing ${describeSegmentRange(missingSegments, segmentBytes)}`;
+  return `the recovery target (${describeRecoveryTarget(target)}) is unreachable: ${end}`;
 }
 
 /** Describes the start, end and gaps of a recovery window. */

@@ -10,7 +10,7 @@ import {
   filterSegmentsFrom,
   intersectSegmentInventories,
 } from '../archive/inventory';
-import { formatWalFileName, segmentNumberAtLsn } from '../archive/wal-files';
+import { formatWalFileName, segmentNumberAtLsn, type WalSegment } from '../archive/wal-files';
 import { filterSegmentsByTimelineHistory } from '../archive/lineage-segments';
 import { RESERVED_HISTORY_HASH } from '../../postgres/reserved-timeline';
 import {
@@ -131,7 +131,7 @@ function describeDatabase(database: RemoteDatabaseArchive): string {
   return `database ${database.systemIdentifier} has ${backups}${suffix}${describeUnreadable(database)}`;
 }
 
-function describeUnreadable({ unreadable }: RemoteDatabaseArchive): string {
+export function describeUnreadable({ unreadable }: RemoteDatabaseArchive): string {
   const [first] = unreadable.values();
   return first === undefined ? '' : ` (unreadable items: ${unreadable.size}; ${first})`;
 }
@@ -156,16 +156,18 @@ export function selectOpenWalSegments(
   const first = Math.min(
     ...archive.backups.map(({ startLsn }) => segmentNumberAtLsn(startLsn, segmentBytes)),
   );
+  const isLacking = ({ timeline, number }: WalSegment): boolean =>
+    timelines.has(timeline) && !complete.some(({ from, to }) => from <= number && number <= to);
+  // The first segment of a later timeline may have the last records of this one.
   return [...iterateRemoteOpenSegments(database.items)]
-    .filter((open) => timelines.has(open.timeline) && !containsSegment(inventory, open))
-    .filter(({ number }) => number >= first)
-    .filter(({ number }) => !complete.some(({ from, to }) => from <= number && number <= to))
+    .filter((open) => open.number >= first && !containsSegment(inventory, open))
+    .filter((open) => open.timeline > lineage.timeline || isLacking(open))
     .map(({ item }) => item);
 }
 
 /**
  * Plans which backups and WAL segments to download. `started` lists the backups that an earlier
- * attempt downloaded fully or in part.
+ * attempt downloaded fully or in part. A target time must have been replaced with a position.
  */
 export function planDownload(
   request: RestoreRequest,
@@ -185,18 +187,12 @@ export function planDownload(
   }
   const choice = preferStarted(request, best, archive, started);
   const hasLaterWal = ({ stopLsn }: BaseBackup): boolean =>
-    (choice.segments[0]?.from ?? 0) <= segmentNumberAtLsn(stopLsn, archive.segmentBytes);
-  if (kind === 'time' && !hasLaterWal(choice.backup)) {
-    const { id, stoppedAtMs } = choice.backup;
-    const lacking = database.unreadable.size === 0 ? 'WAL' : 'intact backup with WAL';
-    const because = `the store has no ${lacking} for that time. The closest earlier state is the end of backup ${id} (${new Date(stoppedAtMs).toISOString()}). To restore it, specify that backup and the target "immediate"`;
-    return { code: 'TargetUnreachable', because };
-  }
+    (choice.wal.segments[0]?.from ?? 0) <= segmentNumberAtLsn(stopLsn, archive.segmentBytes);
   const candidates = [choice.backup, ...choice.fallbacks.filter(hasLaterWal)];
   const first = Math.min(
     ...candidates.map((b) => segmentNumberAtLsn(b.startLsn, archive.segmentBytes)),
   );
-  const needed = kind === 'immediate' ? [] : filterSegmentsFrom(choice.segments, first);
+  const needed = kind === 'immediate' ? [] : filterSegmentsFrom(choice.wal.segments, first);
   const isRelevant = ({ item, segment }: RemoteWalFile): boolean =>
     isRemoteFileAvailable(database, item) && (segment === null || containsSegment(needed, segment));
   const available = [...iterateRemoteWalFiles(database.items, isRelevant)];

@@ -139,7 +139,6 @@ function planLatestRestore(store: OffSiteStoreContents, lineage: TimelineHistory
     ),
     backups,
     histories: { [timeline]: lineage.history },
-    milestones: [],
     evidence: described.map((each) => ({
       timeline: each.timeline,
       lsn: each.stopLsn,

@@ -28,8 +28,7 @@ export function selectMissingFiles(
   present: PresentFiles,
 ): Pick<DownloadPlan, 'backups' | 'segments'> {
   const lineage = findTimelineHistory(plan.end.timeline, plan.histories);
-  const followsTarget = ({ id, timeline, startedAtMs, stopLsn }: BaseBackup): boolean => {
-    if (point.kind === 'time') return startedAtMs > Date.parse(point.time);
+  const followsTarget = ({ id, timeline, stopLsn }: BaseBackup): boolean => {
     if (point.kind === 'lsn') {
       return !hasReached(
         positionAt(lineage ?? plan.end, point.lsn),

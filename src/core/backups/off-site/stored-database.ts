@@ -154,7 +154,6 @@ export function toRestorableArchive(database: RemoteDatabaseArchive): ArchiveWit
     partialSegmentEnds,
     backups,
     histories: withBackupTimelines(database.histories, backups),
-    milestones: [],
     evidence: [...evidence, ...walPositionsFromBackups(database.backups)],
   };
 }

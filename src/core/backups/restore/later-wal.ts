@@ -9,7 +9,6 @@ import {
   type BackupSelection,
   type RestorableArchive,
   type RestoreRequest,
-  findAbandonedTimelineAt,
 } from '../archive/choose-backup';
 import {
   containsSegment,
@@ -39,6 +38,7 @@ import {
   findTimelineHistory,
   type TimelineHistoryFiles,
   listAbandonedTimelines,
+  listForks,
 } from '../../postgres/timelines';
 import { withLatestRecoveryTarget } from './target';
 
@@ -113,8 +113,7 @@ export function findUnreachableWalPosition(
   { timeline, replayRange: { untilLsn, missingSegments } }: SelectedBackup,
   archive: ArchiveWithKnownPositions,
 ): string | null {
-  const followsNewest =
-    target.timeline === 'latest' && findAbandonedTimelineAt(target, archive) === undefined;
+  const followsNewest = target.timeline === 'latest';
   const isUnreached = (position: Position): boolean =>
     !hasReached({ timeline, lsn: untilLsn }, position, { diverged: false, unknown: false });
   // Ignore lower timelines. They are either abandoned or ancestors of the target timeline, and an
@@ -126,11 +125,10 @@ export function findUnreachableWalPosition(
   if (later !== undefined && later.timeline > timeline) {
     signs.push(`${timelineHistoryFileName(later.timeline)} is missing or unusable`);
   }
-  // A time on an earlier timeline is unreachable if that timeline continued beyond the archived WAL.
-  const fork = Object.values(target.point.kind === 'time' ? archive.histories : {})
-    .map((history) => history.at(-1))
-    .find((each) => each?.timeline === timeline && isUnreached(positionAt(each, each.endLsn)));
-  if (fork !== undefined) signs.push(`timeline ${timeline} continued to ${fork.endLsn}`);
+  const fork = listForks(timeline, archive.histories).find(({ lsn }) =>
+    isUnreached({ timeline, lsn }),
+  );
+  if (fork !== undefined) signs.push(`timeline ${timeline} continued to ${fork.lsn}`);
   if (missingSegments !== null) {
     signs.push(
       `later WAL exists after a gap (${describeSegmentRange(missingSegments, archive.segmentBytes)})`,
@@ -226,7 +224,7 @@ function mayBridgeGap(
     return false;
   }
   const nextEnd = segmentEndLsn(last + 1, segmentBytes);
-  if (along(choice).compare(choice.walEndsAtLsn ?? UNKNOWN_POSITION, nextEnd) < 0) return false;
+  if (along(choice).compare(choice.wal.endLsn, nextEnd) < 0) return false;
   const bridged = {
     ...archive,
     inventory: mergeSegmentInventories(archive.inventory, [missingSegments]),

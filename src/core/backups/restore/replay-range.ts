@@ -1,6 +1,10 @@
 /** Determines which WAL segments are supplied to recovery, and where replay is expected to end. */
-import { segmentRangeEndLsn, type ArchiveContents } from '../archive/backups';
-import { type RestorableArchive } from '../archive/choose-backup';
+import {
+  segmentRangeEndLsn,
+  type ArchiveContents,
+  type BaseBackup,
+  type UsableBackup,
+} from '../archive/backups';
 import {
   createSegmentInventory,
   filterSegmentsFrom,
@@ -12,11 +16,10 @@ import { filterSegmentsByTimelineHistory } from '../archive/lineage-segments';
 import { type SegmentInventory } from '../../model/types/archive';
 import { segmentNumberBeforeLsn } from '../archive/wal-files';
 import { advanceLsn, locateLsn, type Lsn, offsetInSegment } from '../../postgres/lsn';
-import { along, byTimelineThenLsn, positionAt } from '../../postgres/position';
+import { byTimelineThenLsn, positionAt, precedes } from '../../postgres/position';
 import { WAL_LONG_PAGE_HEADER, WAL_PAGE_BYTES, WAL_PAGE_HEADER } from '../../postgres/wal-layout';
 import { type TimelineHistory } from '../../postgres/timelines';
 import { type WalPosition } from '../../postgres/replication-types';
-import { type SelectedBackup } from './later-wal';
 import { type RestoreTarget } from '../../model/types/restore';
 
 /** The WAL that a recovery may read. Later WAL is withheld, so that replay ends where it was planned. */
@@ -24,7 +27,7 @@ export interface ReplayRange {
   /** The timeline whose history the segments follow. */
   readonly timeline: number;
   readonly segmentBytes: number;
-  /** Each segment number appears on only one timeline. */
+  /** Each segment number appears on only one timeline. The last may be on a later one; see `extendToFork`. */
   readonly segments: SegmentInventory;
   readonly endLsn: Lsn;
 }
@@ -38,41 +41,54 @@ export interface ExpectedReplayEnd extends WalPosition {
   readonly maxLsn: Lsn | null;
 }
 
+/** A backup, and the WAL that follows it. */
+export interface RecoveryStart {
+  readonly backup: BaseBackup;
+  /** All archived WAL in the target timeline's history. There may be gaps. */
+  readonly wal: ReplayRange;
+  /**
+   * The last LSN that recovery from this backup can reach, and any missing segments that prevent
+   * further replay.
+   */
+  readonly replayRange: Pick<UsableBackup, 'untilLsn' | 'missingSegments'>;
+}
+
+/** Narrows the WAL of a timeline history to what a recovery from one backup may read. */
 export function computeWalReplayRange(
   { point }: RestoreTarget,
-  choice: SelectedBackup,
-  archive: RestorableArchive,
+  { wal, backup, replayRange: { missingSegments } }: RecoveryStart,
+  archive: ArchiveContents,
 ): ReplayRange {
-  const {
-    backup,
-    segments: all,
-    replayRange: { missingSegments },
-  } = choice;
   const { partialSegmentEnds = [], segmentBytes } = archive;
   // Withhold open segments that end before the backup does. PostgreSQL prefers an archived segment
   // to the backup's own copy, even if the backup's copy contains more WAL.
   const shorter = partialSegmentEnds
     .filter(
-      (end) =>
-        byTimelineThenLsn(positionAt(choice, end.lsn), positionAt(choice, backup.stopLsn)) < 0,
+      (end) => byTimelineThenLsn(positionAt(wal, end.lsn), positionAt(wal, backup.stopLsn)) < 0,
     )
     .map(({ timeline, lsn }) => ({ timeline, number: segmentNumberBeforeLsn(lsn, segmentBytes) }));
   // A target LSN precedes any gap, so the WAL after the gap is not needed.
   const afterGap =
     missingSegments !== null && point.kind === 'lsn'
-      ? filterSegmentsFrom(all, missingSegments.to + 1)
+      ? filterSegmentsFrom(wal.segments, missingSegments.to + 1)
       : [];
   const segments = subtractSegmentInventory(
-    all,
+    wal.segments,
     mergeSegmentInventories(createSegmentInventory(shorter), afterGap),
   );
   const last = segments.at(-1);
-  const endLsn = along(choice).furthest(
-    backup.stopLsn,
-    last === undefined ? null : segmentRangeEndLsn(last, archive),
-  );
-  return { timeline: choice.timeline, segmentBytes, segments, endLsn };
+  const archivedLsn =
+    last && (last.timeline > wal.timeline ? wal.endLsn : segmentRangeEndLsn(last, archive));
+  const { stopLsn } = backup;
+  const endLsn = archivedLsn && precedes(wal, stopLsn, archivedLsn) ? archivedLsn : stopLsn;
+  return { ...wal, segments, endLsn };
 }
+
+/** The timeline of the file that supplies a segment, or undefined if the range lacks that segment. */
+export const findSegmentTimeline = (
+  { segments }: ReplayRange,
+  number: number,
+): number | undefined => segments.find(({ from, to }) => from <= number && number <= to)?.timeline;
 
 /** The number of bytes of a segment that lie within the range. */
 export const bytesInReplayRange = ({ endLsn, segmentBytes }: ReplayRange, number: number): number =>

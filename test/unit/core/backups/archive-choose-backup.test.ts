@@ -18,7 +18,6 @@ const WORLD: RestorableArchive = {
   inventory: archive([1, 0, 20]),
   backups: [backup('a', 1), backup('b', 4), backup('c', 10)],
   histories: {},
-  milestones: [],
 };
 
 const HOLE = { ...WORLD, inventory: archive([1, 0, 6], [1, 9, 20]) };
@@ -47,7 +46,6 @@ describe('choosing a backup for a restore', () => {
     readonly timeline?: number;
     /** The chosen backup, followed by the older fallback backups. */
     readonly chosen?: readonly string[];
-    readonly caveat?: string;
     readonly refused?: string;
   }[] = [
     { name: 'uses the newest backup for latest', draft: { latest: true }, chosen: ['c'] },
@@ -58,51 +56,9 @@ describe('choosing a backup for a restore', () => {
       chosen: ['a'],
     },
     {
-      name: 'uses the older backup for a time between two backups',
-      draft: { time: hour(9) },
-      chosen: ['b'],
-    },
-    {
-      name: 'uses a backup that ends exactly at the target time',
-      draft: { time: hour(4.5) },
-      chosen: ['b'],
-    },
-    {
-      name: 'rejects a time before the end of the first backup',
+      name: 'offers every backup for a time, whatever times they recorded',
       draft: { time: hour(1.25) },
-      refused: `the recovery target (${hour(1.25)}) is before the end of the oldest usable backup. ${RANGE}`,
-    },
-    {
-      name: 'accepts a time after all known positions',
-      draft: { time: hour(15) },
-      chosen: ['c'],
-    },
-    {
-      name: 'accepts a time if later WAL is archived',
-      draft: { time: hour(15) },
-      world: {
-        ...WORLD,
-        milestones: [{ timeline: 1, lsn: position(20), atMs: MORNING_MS + 16 * HOUR_MS }],
-      },
-      chosen: ['c'],
-    },
-    {
-      name: 'rejects a time that requires unarchived WAL',
-      draft: { time: hour(15) },
-      world: {
-        ...WORLD,
-        milestones: [{ timeline: 1, lsn: position(22), atMs: MORNING_MS + 14 * HOUR_MS }],
-      },
-      refused: `the recovery target (${hour(15)}) is unreachable: the archived WAL ends at 0/15000000. ${RANGE}`,
-    },
-    {
-      name: 'ignores milestones of other timelines',
-      draft: { time: hour(9) },
-      world: {
-        ...WORLD,
-        milestones: [{ timeline: 2, lsn: position(40), atMs: MORNING_MS + 8 * HOUR_MS }],
-      },
-      chosen: ['b'],
+      chosen: ['c', 'b', 'a'],
     },
     {
       name: 'uses the older backup for an LSN between two backups',
@@ -153,18 +109,10 @@ describe('choosing a backup for a restore', () => {
       chosen: ['c'],
     },
     {
-      name: 'accepts a time that may be in a gap',
-      draft: { time: hour(9) },
-      world: HOLE,
-      chosen: ['b'],
-    },
-    {
-      name: 'warns about a gap when restoring to latest',
+      name: 'chooses a backup for latest despite a later gap, which the plan then reports',
       draft: { latest: true },
       world: HOLE_AT_END,
       chosen: ['c'],
-      caveat:
-        'replay ends at 0/F000000 because the archive is missing segment 00000001000000000000000F',
     },
     {
       name: 'tries backups newest first for a transaction ID',
@@ -249,7 +197,7 @@ describe('choosing a backup for a restore', () => {
     },
   ];
 
-  for (const { name, draft, world = WORLD, timeline = 1, caveat = null, ...expected } of rows) {
+  for (const { name, draft, world = WORLD, timeline = 1, ...expected } of rows) {
     it(name, () => {
       const { backup: id = null, ...document } = draft;
       const parsed = parseRecoveryTarget(document);
@@ -260,10 +208,9 @@ describe('choosing a backup for a restore', () => {
         return;
       }
       const ids = [choice.backup, ...choice.fallbacks].map(({ id }) => id);
-      expect({ ids, timeline: choice.timeline, caveat: choice.caveat }).to.deep.equal({
+      expect({ ids, timeline: choice.timeline }).to.deep.equal({
         ids: expected.chosen,
         timeline,
-        caveat,
       });
     });
   }

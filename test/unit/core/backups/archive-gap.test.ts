@@ -15,7 +15,6 @@ const BACKUP = {
   timeline: 1,
   startLsn: position(32),
   stopLsn: position(32.5),
-  startedAtMs: 0,
   stoppedAtMs: 0,
   hasOwnWal: true,
 };

@@ -36,7 +36,6 @@ export function backup(id: string, at: number, change: Partial<BaseBackup> = {})
     startLsn: position(at + 0.5),
     stopLsn: position(at + 1.5),
     timeline: 1,
-    startedAtMs: MORNING_MS + at * HOUR_MS,
     stoppedAtMs: MORNING_MS + (at + 0.5) * HOUR_MS,
     hasOwnWal: false,
     ...change,

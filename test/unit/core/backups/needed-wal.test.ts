@@ -21,7 +21,7 @@ const lsnAt = (halves: number): string => formatLsn(BigInt((halves * segmentByte
 
 const backupAt = (timeline: number, start: number, length: number): BaseBackup => ({
   ...{ id: `${timeline}-${start}`, parent: null, timeline, hasOwnWal: true },
-  ...{ startLsn: lsnAt(start), stopLsn: lsnAt(start + length), startedAtMs: 0, stoppedAtMs: 0 },
+  ...{ startLsn: lsnAt(start), stopLsn: lsnAt(start + length), stoppedAtMs: 0 },
 });
 
 /** Examines every timeline history separately. */
