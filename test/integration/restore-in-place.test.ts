@@ -214,6 +214,24 @@ describe('an in-place restore with PostgreSQL', function () {
     expect(leader.last('pg1')!.postgres).to.include({ state: 'primary', timeline: 3 });
   });
 
+  it('skips the timeline IDs that an unfinished promotion has reserved', async () => {
+    const before = await rows();
+    const order = orderTo({ kind: 'latest' });
+    leader.assign('pg1', { kind: 'restored', order, reservedTimeline: 7 }, ISOLATED);
+    await leader.until(
+      'pg1',
+      ({ restored }) => restored?.id === order.id && restored.state === 'reached',
+      60_000,
+    );
+    await accept(order);
+    expect(leader.last('pg1')?.postgres).to.include({ timeline: 8 });
+    expect(await rows()).to.equal(before);
+    await write('skipped');
+    await restore(orderTo({ kind: 'latest' }));
+    expect(await rows()).to.equal(`${before} skipped`);
+    await goBack();
+  });
+
   it('waits for a restarting primary instead of advising to give up its latest commits', async () => {
     const first = orderTo({ kind: 'latest' });
     await ask(first);
