@@ -11,12 +11,6 @@ export interface BaseBackupPlan {
   readonly parentManifest: string | null;
 }
 
-export interface BackupProgress {
-  readonly percent: number;
-  /** Bytes read so far, before compression. */
-  readonly bytes: number;
-}
-
 const KILOBYTE = 1024;
 const MEGABYTE = 1024 ** 2;
 /** The range that `--max-rate` accepts, in kB/s. */
@@ -63,16 +57,15 @@ export function buildPgBasebackupArguments(plan: BaseBackupPlan): readonly strin
   ];
 }
 
-const PROGRESS = /^\s*(\d+)\/\d+ kB \((\d+)%\)/;
+const PROGRESS = /^\s*\d+\/\d+ kB \((\d+)%\)/;
 
 /**
- * Parses a pg_basebackup progress line, such as `123456/307200 kB (40%), 0/1 tablespace …`. Returns
+ * Returns the percentage in a progress line, such as `123456/307200 kB (40%), 0/1 tablespace …`, or
  * null for any other line.
  */
-export function parseBaseBackupProgress(line: string): BackupProgress | null {
-  const [, kilobytesDone, percent] = PROGRESS.exec(line) ?? [];
-  if (kilobytesDone === undefined || percent === undefined) return null;
-  return { percent: Math.min(Number(percent), 100), bytes: Number(kilobytesDone) * KILOBYTE };
+export function parseBaseBackupProgress(line: string): number | null {
+  const [, percent] = PROGRESS.exec(line) ?? [];
+  return percent === undefined ? null : Math.min(Number(percent), 100);
 }
 
 /** Extra disk space to allow for the WAL segments streamed during the backup. */

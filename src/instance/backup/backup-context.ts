@@ -1,7 +1,6 @@
 /** Input and result types shared by all backup methods. */
 import { type LocalConnection } from '../../adapters/postgres/local-connection';
 import { type Backup, type BackupInstruction } from '../../core/model/types/backup';
-import { type BackupProgress } from '../../core/backups/base-backup';
 import { type BackupFileEntry } from '../../core/backups/file-list';
 import { type ServerEnvironment } from '../../core/databases/settings';
 import { type BackupCatalogue, type StoredBackup } from './catalogue';
@@ -24,7 +23,7 @@ export interface TakeBackupOptions {
   readonly source: BackupSource;
   readonly catalogue: BackupCatalogue;
   readonly signal: AbortSignal;
-  readonly onProgress: (progress: BackupProgress) => void;
+  readonly onProgress: (percent: number) => void;
 }
 
 /** The context passed to each backup method. */

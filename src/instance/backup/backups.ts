@@ -312,7 +312,7 @@ export class BackupManager {
     }
     const source = { cluster, machine, binDirectory, dataDirectory, spec: order.spec ?? null };
     const estimate = createRemainingTimeEstimator();
-    const onProgress = ({ percent }: { readonly percent: number }): void =>
+    const onProgress = (percent: number): void =>
       setProgress(`${percent}% written${estimate(percent, 100)}`);
     const { verification } = await withLocalConnection(machine, (connection) =>
       takeBackupWithFallback(

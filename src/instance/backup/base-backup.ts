@@ -27,7 +27,6 @@ import {
   UPSTREAM_CONFIG_FILE,
 } from '../../core/databases/settings';
 import { BACKUP_CONFIG_DIRECTORY, BACKUP_DATA_DIRECTORY, BACKUP_MANIFEST_FILE } from './catalogue';
-import { checkWalSpaceReserve } from './disk-space';
 import { readManifestFiles, readManifestWalRanges } from './manifest-file';
 import { type BackupOutput, type BackupContext } from './backup-context';
 import { inspectTarBackup } from './verify-contents';
@@ -99,7 +98,7 @@ const writeAndVerifyTar = (data: string, context: BackupContext): Promise<Writte
 
 /** Runs pg_basebackup, which syncs its own output to disk. */
 async function runBaseBackup(directory: string, context: BackupContext): Promise<void> {
-  const { order, source, catalogue, signal, onProgress, parent, attempted } = context;
+  const { order, source, catalogue, signal, onProgress, parent } = context;
   const { machine, binDirectory } = source;
   const upstream = {
     server: machine.server,
@@ -108,14 +107,9 @@ async function runBaseBackup(directory: string, context: BackupContext): Promise
     slot: null,
     systemIdentifier: catalogue.systemIdentifier,
   };
-  const shortage = new AbortController();
   const onLine = (line: string): void => {
-    const progress = parseBaseBackupProgress(line);
-    if (progress === null) return;
-    onProgress(progress);
-    void checkWalSpaceReserve(catalogue.directory, attempted).then((spaceError) => {
-      if (spaceError !== null) shortage.abort(spaceError);
-    });
+    const percent = parseBaseBackupProgress(line);
+    if (percent !== null) onProgress(percent);
   };
   const commandLine = buildPgBasebackupArguments({
     order,
@@ -137,7 +131,7 @@ async function runBaseBackup(directory: string, context: BackupContext): Promise
   );
   await runProgram('pg_basebackup', [...commandLine, ...mapping.options], {
     binDirectory,
-    signal: AbortSignal.any([signal, shortage.signal]),
+    signal,
     onLine,
   });
   await mapping.moveIntoPlace();

@@ -7,7 +7,6 @@ import { constants } from 'node:fs';
 import { copyFile, mkdir, open, readdir, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type BackupProgress } from '../../core/backups/base-backup';
 import { isTablespaceVersionDirectory } from '../../adapters/postgres/tablespaces';
 import { isExcludedFromSnapshot } from '../../core/backups/snapshot';
 import { OperatingError } from '../../core/base/errors';
@@ -23,7 +22,7 @@ export interface FileCopierOptions {
   readonly bytesPerSecondMax: number | null;
   readonly signal: AbortSignal;
   /** Called about once a second. An exception aborts the copy. */
-  readonly onProgress: (progress: BackupProgress) => Promise<void>;
+  readonly onProgress?: (percent: number) => Promise<void>;
   readonly clone?: ReflinkFunction;
 }
 
@@ -176,7 +175,7 @@ export class FileCopier {
       this.#reportedAtMs = nowMs;
       // Cap at 100, because files can grow during the copy.
       const percent = Math.min(Math.floor((this.#done / Math.max(this.#total, 1)) * 100), 100);
-      await onProgress({ percent, bytes: this.#done });
+      await onProgress?.(percent);
     }
     if (rate === null) return;
     const aheadMs = (this.#read / rate) * 1000 - (performance.now() - this.#startedMs);

@@ -70,7 +70,7 @@ export async function writeDump(directory: string, context: BackupContext): Prom
       if (isStandby) await assertNoUnloggedRelations(source, name);
     },
     discard: async ({ folder }) => await removeLargeTree(join(data, folder)),
-    onProgress: (share) => onProgress({ percent: Math.floor(share * 100), bytes: 0 }),
+    onProgress: (share) => onProgress(Math.floor(share * 100)),
   });
   assertNoneClosed(seen);
   const dumped = seen.flatMap(({ folder, name, lacking }) =>

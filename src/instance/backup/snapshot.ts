@@ -21,7 +21,6 @@ import { BACKUP_DATA_DIRECTORY } from './catalogue';
 import { copyDataDirectory, FileCopier, type FileCopierOptions } from './copy-files';
 import { listFilesWithChecksums } from './list-files';
 import { writeManifest } from './manifest-file';
-import { checkWalSpaceReserve } from './disk-space';
 import { type BackupOutput, type BackupContext } from './backup-context';
 
 const WAL = 'pg_wal';
@@ -55,15 +54,11 @@ async function copyRunningServer(
   data: string,
   context: BackupContext,
 ): Promise<readonly BackupWalRange[]> {
-  const { order, source, catalogue, signal, attempted, onProgress } = context;
+  const { order, source, signal, attempted, onProgress } = context;
   const { binDirectory, dataDirectory, machine } = source;
   const session = new BackupSession(machine, attempted);
   const end = (): void => session.close();
   signal.addEventListener('abort', end, { once: true });
-  const assertFreeSpace = async (): Promise<void> => {
-    const problem = await checkWalSpaceReserve(catalogue.directory, attempted);
-    if (problem !== null) throw problem;
-  };
   const { bytesPerSecondMax } = order;
   const copyOptions = { from: dataDirectory, to: data, bytesPerSecondMax, signal };
   try {
@@ -71,16 +66,15 @@ async function copyRunningServer(
     await copyDataDirectory({
       ...copyOptions,
       isControlFileIntact: async (directory) => await isControlFileValid(directory, binDirectory),
-      onProgress: async (progress) => {
-        onProgress(progress);
+      onProgress: async (percent) => {
+        onProgress(percent);
         await session.assertStillValid();
-        await assertFreeSpace();
       },
     });
     const ended = await session.end();
     await writeFileDurably(join(data, LABEL), ended.label);
     await importTablespaceMap(data, ended.tablespaceMap);
-    return await copyWal(ended, { ...copyOptions, onProgress: assertFreeSpace }, binDirectory);
+    return await copyWal(ended, copyOptions, binDirectory);
   } finally {
     signal.removeEventListener('abort', end);
     session.close();

@@ -16,10 +16,10 @@ having count(*) > 0`;
 
 /** On a standby, pg_dump silently skips the data of unlogged relations. */
 export async function assertNoUnloggedRelations(
-  { machine: { socketDirectory, port } }: BackupSource,
+  { machine }: BackupSource,
   database: string,
 ): Promise<void> {
-  const [found] = await withLocalConnection({ socketDirectory, port, database }, (connection) =>
+  const [found] = await withLocalConnection({ ...machine, database }, (connection) =>
     connection.query<TruncatedNameList>(UNLOGGED_RELATIONS_SQL, {
       values: [MAX_LISTED_NAMES],
       timeoutMs: TIMEOUT_MS,

@@ -24,7 +24,7 @@ import { supportsReflinks } from './copy-files';
 import { writeDump } from './dump';
 import { explainBackupFailure } from './failures';
 import { listFilesWithChecksums } from './list-files';
-import { requireDiskSpace } from './disk-space';
+import { checkWalSpaceReserve, requireDiskSpace, whileSpaceLasts } from './disk-space';
 import { writeSnapshot } from './snapshot';
 import {
   type BackupOutput,
@@ -119,9 +119,13 @@ async function writeBackup(
 ): Promise<CataloguedBackup> {
   const { order, source, catalogue, signal } = context;
   const startedAt = new Date().toISOString();
-  const { known, remark, problem, ...content } = await BACKUP_WRITERS[order.method](
-    directory,
-    context,
+  const { known, remark, problem, ...content } = await whileSpaceLasts(
+    () => checkWalSpaceReserve(catalogue.directory, context.attempted),
+    signal,
+    (limited) =>
+      BACKUP_WRITERS[order.method](directory, { ...context, signal: limited }).finally(() =>
+        limited.throwIfAborted(),
+      ),
   );
   const list = await listFilesWithChecksums(directory, known, signal);
   signal.throwIfAborted();

@@ -4,7 +4,6 @@ import { EventEmitter, once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type BackupInstruction } from '../../../src/core/model/types/backup';
-import { type BackupProgress } from '../../../src/core/backups/base-backup';
 import { type ServerEnvironment } from '../../../src/core/databases/settings';
 import { signal } from './bare-server';
 import { runAs } from './instance-process';
@@ -48,7 +47,7 @@ interface Answer {
   readonly call?: number;
   readonly result?: unknown;
   readonly failure?: { readonly name: string; readonly code: string; readonly message: string };
-  readonly progress?: BackupProgress;
+  readonly progress?: number;
   readonly halted?: CommitPhase;
 }
 
@@ -107,8 +106,8 @@ export class BackupProcess {
     return await this.begin<T>(order).done;
   }
 
-  async progress(): Promise<BackupProgress> {
-    const [progress] = (await once(this.#events, 'progress')) as [BackupProgress];
+  async progress(): Promise<number> {
+    const [progress] = (await once(this.#events, 'progress')) as [number];
     return progress;
   }
 

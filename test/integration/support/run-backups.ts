@@ -2,7 +2,6 @@
 import { promises as files } from 'node:fs';
 import { createLog } from '../../../src/adapters/log';
 import { LocalConnection } from '../../../src/adapters/postgres/local-connection';
-import { type BackupProgress } from '../../../src/core/backups/base-backup';
 import { BackupCatalogue } from '../../../src/instance/backup/catalogue';
 import { loadDump } from '../../../src/instance/backup/load-dump';
 import { takeBackupWithFallback } from '../../../src/instance/backup/full-fallback';
@@ -92,7 +91,7 @@ async function carryOut(
           source: { ...source, spec: { kind: 'PostgresCluster' } },
           catalogue,
           signal,
-          onProgress: (progress: BackupProgress) => say({ progress }),
+          onProgress: (progress: number) => say({ progress }),
         };
         return await takeBackupWithFallback(taking, createLog({ component: 'test' }));
       } finally {

@@ -1,5 +1,5 @@
 /** Adds the steps of a major upgrade to a server's assignment. */
-import { type AssignedTask, type Assignment } from '../../model/protocol';
+import { type AssignedTask, type Assignment, type Report } from '../../model/protocol';
 import { type ClusterView, type ServerView } from '../../model/situation';
 import { hasRetiredArchiveExpired, isUndoneSystem } from '../../backups/earlier-systems/expiry';
 import { type MajorUpgradeOrder, type UpgradeFollowUp } from '../../model/protocol/major-upgrade';
@@ -161,10 +161,7 @@ function describeHistory({ state }: ClusterView): UpgradeFollowUp {
   return { changes, ...(isUpgraded ? { unrecordedFrom: Math.min(...POSTGRES_VERSIONS) } : {}) };
 }
 
-const isOffSiteCopyComplete = ({
-  remote,
-  isOffSiteVolumeLocal,
-}: NonNullable<ServerView['report']>): boolean =>
+const isOffSiteCopyComplete = ({ remote, isOffSiteVolumeLocal }: Report): boolean =>
   isOffSiteVolumeLocal !== true &&
   remote?.waiting === 0 &&
   remote.store?.obstacle === null &&

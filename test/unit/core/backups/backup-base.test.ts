@@ -125,7 +125,7 @@ describe('pg_basebackup invocation', () => {
 
   it('reads the progress', () => {
     const line = '123456/307200 kB (40%), 0/1 tablespace (…/base/5/1259 )';
-    expect(parseBaseBackupProgress(line)).to.deep.equal({ percent: 40, bytes: 126_418_944 });
+    expect(parseBaseBackupProgress(line)).to.equal(40);
     expect(parseBaseBackupProgress('waiting for checkpoint')).to.equal(null);
   });
 });
