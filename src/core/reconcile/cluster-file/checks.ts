@@ -469,6 +469,13 @@ function checkReservedName(
 ): ValidationFinding[] {
   if (name === undefined) return [];
   const hint = 'use a different name, such as app';
+  // The name of an imported database or owner has not been checked by the schema.
+  if (!/^[A-Za-z_][\w-]{0,62}$/.test(name)) {
+    const message = `invalid PostgreSQL identifier ${quoteForMessage(name)}`;
+    return [
+      createFieldError(at, message, 'use at most 63 letters, digits, underscores and hyphens'),
+    ];
+  }
   const prefix = ['pg_', 'pgswarm_'].find((start) => name.startsWith(start));
   if (prefix !== undefined) {
     const owner = prefix === 'pg_' ? 'PostgreSQL' : 'pgswarm';

@@ -639,6 +639,16 @@ const NAMES: readonly Row[] = [
       'spec.postgres.owner: names that start with pgswarm_ are reserved by pgswarm',
     ],
   },
+  {
+    name: 'a name that contains a double quote',
+    document: withPostgres({ database: 'a"; DROP DATABASE b' }),
+    findings: ['spec.postgres.database: invalid PostgreSQL identifier "a\\"; DROP DATABASE b"'],
+  },
+  {
+    name: 'a name of 64 characters',
+    document: withPostgres({ owner: 'a'.repeat(64) }),
+    findings: [`spec.postgres.owner: invalid PostgreSQL identifier "${'a'.repeat(60)}…"`],
+  },
 ];
 
 const BOUNDS: readonly Row[] = [
