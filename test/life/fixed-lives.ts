@@ -1,6 +1,7 @@
 /** The lifecycle scenarios of `npm run test:all`. Use `npm run life` for random scenarios. */
 import { resolve } from 'node:path';
 import { versionsSince } from '../support/releases';
+import { type Situation } from './situations';
 
 export interface FixedLife {
   readonly name: string;
@@ -9,6 +10,8 @@ export interface FixedLife {
   readonly command: readonly string[];
   /** The text that the command prints if every server has exactly the expected data. */
   readonly success: string;
+  /** What the life must reach. This detects a change in the meaning of its steps' seeds. */
+  readonly situations?: readonly Situation[];
 }
 
 const life = (name: string, title: string, ...options: readonly string[]): FixedLife => ({
@@ -32,12 +35,44 @@ const hunt = (name: string, title: string, ...options: readonly string[]): Fixed
 });
 
 /** A short life that has exposed a defect. */
-const found = (name: string, title: string, layout: string, text: string): FixedLife =>
-  hunt(name, title, '--layout', layout, '--seed', '1', '--steps', text);
+const found = (
+  name: string,
+  title: string,
+  layout: string,
+  text: string,
+  ...situations: readonly Situation[]
+): FixedLife => ({
+  ...hunt(name, title, '--layout', layout, '--seed', '1', '--steps', text),
+  situations,
+});
 
 const SINGLE = '1,18,asynchronous,max-age,plain';
 
+const PAIR = '2,18,asynchronous,none,none';
+
 const HUNTS: readonly FixedLife[] = [
+  found(
+    'blocked-backup',
+    'a backup is requested while replay on the standby is blocked',
+    PAIR,
+    'blocked-backup.8 sample-in-place.12',
+    'the end of a backup, in place',
+  ),
+  found(
+    'timeline-end',
+    'the end of a timeline that a failover has ended',
+    PAIR,
+    'switch.1 commit.1 failover.1 sample-in-place.29',
+    'the end of an earlier timeline, in place',
+  ),
+  found(
+    'slow-standby',
+    'a target time just before a backup on a standby whose clock is slow',
+    PAIR,
+    'traffic.1 wrong-clock.2 full.1 sample-in-place.6',
+    'a backup on a standby whose clock is wrong',
+    'a target time while a clock is wrong',
+  ),
   found(
     'unmeasured-loss',
     'a former primary returns without WAL',
@@ -216,7 +251,7 @@ const HUNTS: readonly FixedLife[] = [
     'fast-clock',
     "the operator's clock is ahead",
     SINGLE,
-    'commit.1 clock.5845 sample-store.9416',
+    'commit.1 clock.5845 sample-store.6',
   ),
   found('lost-pair-data', 'both servers lose their data', '2,18,required,none,none', 'lose-data.7'),
   found('lost-wal', 'the last commit is only off site', SINGLE, 'commit.1 lose-wal.1'),

@@ -14,6 +14,7 @@ import { keepPlace } from './kept';
 import { situationsOf, type Situation } from './situations';
 import { settle } from './settle';
 import { nextStep, ORDINARY_VERBS, VERBS, type Step } from './steps/verbs';
+import { correctClockBefore } from './steps/wrong-clock';
 import { type Beginning } from './template';
 import { drawSteps, type Hunt } from './themes';
 
@@ -100,6 +101,7 @@ async function perform(life: Life, { verb, seed }: Step): Promise<void> {
   const { bucket } = life.place;
   const hasInheritedFault = bucket.fault !== null;
   life.say(`── ${verb}.${seed}`);
+  await correctClockBefore(life, verb);
   await VERBS[verb]!.act(life, new Random(seed));
   await settle(life);
   if (hasInheritedFault) bucket.fault = null;

@@ -4,9 +4,10 @@ import { isClusterRunningAsDeclared, type ClusterStatus } from '../../src/core/r
 import { errorMessage } from '../../src/core/base/errors';
 import { Difference, TIMEOUT_MS, type Life } from './life';
 import { differences, type Contents } from './model/contents';
-import { fed, withPrepared, type Model } from './model/model';
+import { differencesAt, fed, withPrepared, type Model } from './model/model';
 import { CLUSTER } from './place/place';
 import { readContents } from './place/read';
+import { notePosition } from './position';
 import { untilFed } from './steps/feed';
 import { checkPasswords } from './steps/passwords';
 import { repairSubscription } from './steps/subscription';
@@ -27,6 +28,7 @@ export async function settle(life: Life): Promise<void> {
   await untilFed(life);
   life.model = fed(life.model);
   await compare(life);
+  await notePosition(life);
   await checkPasswords(life);
 }
 
@@ -130,9 +132,14 @@ async function lookAtRestored(life: Life): Promise<void> {
   const { model } = life;
   const primary = await untilShown(life);
   const found = await read(life, primary);
-  const wrong = differences(model.contents, found, { mayHaveLaterSequences: true });
+  const { point } = model.restored!;
+  const wrong = differencesAt({ ...point, held: model }, (expected) =>
+    differences(expected, found, { mayHaveLaterSequences: true }),
+  );
   if (wrong.length > 0) {
-    throw new Difference(`the restored data differs from the model: ${wrong.join('\n')}`);
+    throw new Difference(
+      `the restored data of ${point.name} differs from the model: ${wrong.join('\n')}`,
+    );
   }
   life.model = { ...model, contents: found };
 }

@@ -4,12 +4,21 @@ import { type Layout } from './layout';
 const TARGET_KINDS = [
   'latest',
   'an earlier target',
+  'the end of a backup',
+  'the end of an earlier timeline',
+  'a target on an earlier timeline',
   'a time on an abandoned timeline',
   'a time in a replaced version',
 ] as const;
-const METHODS = ['in place', 'as a preview', 'from an archive volume', 'from the store'] as const;
+const METHODS = [
+  'in place',
+  'as a preview',
+  'as a dump',
+  'from an archive volume',
+  'from the store',
+] as const;
 
-export type TargetKind = (typeof TARGET_KINDS)[number];
+export type TargetKind = (typeof TARGET_KINDS)[number] | 'just before a drop';
 export type Method = (typeof METHODS)[number];
 
 export const SITUATIONS = [
@@ -27,6 +36,9 @@ export const SITUATIONS = [
   'a slow clock',
   'a fast clock',
   'a wrong clock on a server',
+  'a backup on a standby whose clock is wrong',
+  'a target time while a clock is wrong',
+  'a backup while replay is blocked',
   'a loaded dump',
   'an accepted restore to a target within a backup',
   'a kill during a large write',
@@ -50,7 +62,7 @@ export const SITUATIONS = [
   ...TARGET_KINDS.flatMap((kind) => METHODS.map((method) => `${kind}, ${method}` as const)),
 ] as const;
 
-export type Situation = (typeof SITUATIONS)[number];
+export type Situation = (typeof SITUATIONS)[number] | `${TargetKind}, ${Method}`;
 
 export const situationsOf = (layout: Layout): readonly Situation[] => [
   `PostgreSQL ${layout.version}`,

@@ -133,6 +133,7 @@ async function liveFirstHour(
     for (const database of ['template1', 'postgres', 'app']) {
       await life.sql(database, 'create extension amcheck');
     }
+    await life.sql('postgres', 'create extension pg_walinspect');
     await life.sql('app', `create table ${MARKS} (n int primary key, v text, pad text)`);
     if (wanted.isSubscribed === true) await beginFeed(life);
     await life.apply({});

@@ -15,7 +15,8 @@ interface Theme {
 
 const expiresNothing = ({ retention }: Layout): boolean => !retention.startsWith('keep');
 const BACKUPS = ['backup', 'increment'];
-const CHECKS = ['verify', 'sample-preview', 'sample-cluster', 'sample-in-place'];
+const SAMPLES = ['sample-preview', 'sample-dump', 'sample-cluster', 'sample-in-place'];
+const CHECKS = ['verify', ...SAMPLES];
 
 const THEMES = {
   chains: {
@@ -62,6 +63,18 @@ const THEMES = {
       [...CHECKS, 'abandoned'],
     ],
   },
+  targets: {
+    // With two servers, the standby that takes the backups is the one whose clock is wrong.
+    suits: (layout) => layout.servers === 2 && expiresNothing(layout),
+    stages: [
+      ['failover', 'switchover'],
+      ['wrong-clock', 'rewind'],
+      ['blocked-backup', 'backup', 'full'],
+      SAMPLES,
+      SAMPLES,
+      SAMPLES,
+    ],
+  },
   damage: {
     suits: ({ servers }) => servers < 3,
     stages: [
@@ -72,6 +85,7 @@ const THEMES = {
         'lose-tail',
         'lose-data',
         'half-rewound',
+        'failed-promotion',
         'emptied-failover',
         'damage-wal',
         'damage-backup',
@@ -99,7 +113,7 @@ const THEMES = {
     stages: [
       ['backup', 'switch'],
       ['upgrade', 'rekey', 'clock', 'server-clock'],
-      ['sample-cluster', 'sample-store', 'sample-in-place', 'sample-preview'],
+      [...SAMPLES, 'sample-store'],
     ],
   },
 } as const satisfies Readonly<Record<string, Theme>>;
@@ -126,6 +140,8 @@ export function drawLayoutFor(theme: ThemeName, seed: number): Layout {
 
 const NEEDS: Readonly<Record<string, (layout: Layout) => boolean>> = {
   switchover: ({ servers }) => servers > 1,
+  'blocked-backup': ({ servers }) => servers > 1,
+  'wrong-clock': ({ servers }) => servers > 1,
   'promote-by-hand': ({ servers }) => servers > 1,
   // These steps promote both standbys.
   'promote-unseen': ({ servers, isDelayed }) => servers === 3 && !isDelayed,
@@ -145,6 +161,7 @@ const NEEDS: Readonly<Record<string, (layout: Layout) => boolean>> = {
   'boundary-failover': ({ servers, durability, isDelayed }) =>
     servers > 1 && !isDelayed && durability === 'asynchronous',
   'boundary-reconnect': ({ servers, isDelayed }) => servers > 1 && !isDelayed,
+  'failed-promotion': ({ servers, durability }) => servers === 2 && durability === 'required',
   relocate: ({ servers }) => servers === 1,
   upgrade: ({ version }) => version === 17,
 };
@@ -154,7 +171,15 @@ const MIXED_ALWAYS = ['commit', 'switch', 'abandoned', ...ENDINGS];
 const MIXED_SOMETIMES = [
   ...['traffic', 'fill', 'checkpoint', ...BACKUPS, 'reload', 'preview', 'clone', ...CHECKS],
   ...['kill', 'kill-writing', 'unstartable', 'switchover', 'failover', 'upgrade'],
-  ...['damage-wal', 'damage-backup', 'clock', 'server-clock', 'relocate'],
+  ...[
+    'damage-wal',
+    'damage-backup',
+    'clock',
+    'server-clock',
+    'relocate',
+    'wrong-clock',
+    'blocked-backup',
+  ],
 ];
 
 export interface Hunt {

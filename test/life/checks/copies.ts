@@ -4,7 +4,7 @@ import { archiveVolumeName } from '../../../src/core/base/names';
 import { compareLsn } from '../../../src/core/postgres/lsn';
 import { archiveSpec, Difference, WAIT, type Life } from '../life';
 import { differences, type Contents } from '../model/contents';
-import { type Point } from '../model/model';
+import { differencesAt, type Point } from '../model/model';
 import { type Objects } from '../place/bucket';
 import { CLUSTER, Place, type PlaceOptions, type Typed } from '../place/place';
 import { readContents } from '../place/read';
@@ -112,11 +112,14 @@ export async function checkCopies(life: Life, copies: readonly Copy[]): Promise<
 }
 
 function compareCopy({ model }: Life, { name, point }: Copy, found: Contents): void {
-  const wrong = differences((point?.held ?? model).contents, found, {
-    mayHaveLaterSequences: true,
-  });
+  const wrong = differencesAt(point ?? { held: model }, (expected) =>
+    differences(expected, found, { mayHaveLaterSequences: true }),
+  );
   if (wrong.length === 0) return;
-  throw new Difference(`the restore from ${name} differs from the model:\n${wrong.join('\n')}`);
+  const target = point === undefined ? '' : ` to ${point.name}`;
+  throw new Difference(
+    `the restore from ${name}${target} differs from the model:\n${wrong.join('\n')}`,
+  );
 }
 
 /** Compares the copy with the model, unless its restore is refused. */

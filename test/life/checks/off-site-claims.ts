@@ -9,8 +9,14 @@ export const ALL_WAL_LAG_MS = 20_000;
 
 /** Commits acknowledged before this time are claimed to be in the bucket; -Infinity if none are. */
 export function restorableUntilMs(life: Life): number {
-  const until = offSiteOf(life)?.restorableUntil;
-  return until == null ? -Infinity : Date.parse(until);
+  const { restorableUntil, server } = offSiteOf(life) ?? {};
+  if (restorableUntil == null) return -Infinity;
+  const untilMs = Date.parse(restorableUntil);
+  const { wrongClock } = life.model;
+  if (wrongClock === undefined || wrongClock.server !== server) return untilMs;
+  // The claim is dated by the uploader's clock if that is slow. An older report has the correct time.
+  const correctedMs = untilMs - Math.min(wrongClock.byMs, 0);
+  return correctedMs <= Date.now() ? correctedMs : untilMs;
 }
 
 export async function untilRestorable(life: Life, atMs: number): Promise<void> {

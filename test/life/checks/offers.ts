@@ -31,6 +31,10 @@ export interface Offer {
   readonly lsn: string | null;
   /** Whether the server's recovery window does not apply to this restore. */
   readonly mayRefuse?: (() => boolean) | undefined;
+  /** Whether the target is reachable whatever the recovery window says. */
+  readonly isPromised?: () => boolean;
+  /** Throws if the output of the successful command is wrong. */
+  readonly check?: ((text: string) => void) | undefined;
 }
 
 /** Retention can expire the target while the command runs. */
@@ -42,14 +46,18 @@ function hasExpired(life: Life, { server, lsn }: Offer): boolean {
 /** Runs a restore, and returns whether it succeeded. Throws if an offered target is refused. */
 export async function restoreIfOffered(
   life: Life,
-  { server, lsn, mayRefuse }: Offer,
+  { server, lsn, mayRefuse, isPromised, check }: Offer,
   restore: () => Promise<Typed>,
 ): Promise<boolean> {
   const isOffered = keepsEverything(life) || (lsn !== null && isInWindow(life, server, lsn));
   if (life.model.isDamaged === true) life.reached.add('a restore after damage');
   const { code, text } = await restore();
-  if (code === 0) return true;
-  if (isOffered && !hasExpired(life, { server, lsn }) && mayRefuse?.() !== true) {
+  if (code === 0) {
+    check?.(text);
+    return true;
+  }
+  const isDue = isOffered && !hasExpired(life, { server, lsn }) && mayRefuse?.() !== true;
+  if (isDue || isPromised?.() === true) {
     throw new Difference(`an offered target was refused:\n${text}`);
   }
   life.say(`refused, and not offered: ${text}`);

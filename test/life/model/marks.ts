@@ -8,5 +8,11 @@ export function withMark(contents: Contents, key: number, value: string): Conten
   return write(contents, 'app', [], { tables }).after;
 }
 
+export function withoutMark(contents: Contents, value: string): Contents {
+  const marks = contents['app']!.tables[MARKS]!;
+  const rows = Object.fromEntries(Object.entries(marks.rows).filter(([, each]) => each !== value));
+  return write(contents, 'app', [], { tables: { [MARKS]: { ...marks, rows } } }).after;
+}
+
 export const hasMark = (contents: Contents, key: number): boolean =>
   contents['app']?.tables[MARKS]?.rows[key] !== undefined;

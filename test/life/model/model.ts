@@ -1,5 +1,6 @@
 /** Models the expected state of the cluster. */
 import { type LoginRotation } from '../../../src/core/postgres/types';
+import { type ClientLog, type TableName } from './client-log';
 import { type Contents, type TableContents } from './contents';
 
 /** The data and prepared transactions at one point in time. */
@@ -32,6 +33,12 @@ export interface Model extends Held {
   readonly abandoned?: readonly Point[];
   /** The recovery targets of the systems that an upgrade or its undo has replaced. */
   readonly replaced?: readonly Point[];
+  /** Only a hunt keeps this log. */
+  readonly log?: ClientLog;
+  /** The table that the last step has dropped, truncated, renamed or rewritten on purpose. */
+  readonly victim?: TableName;
+  /** The standby whose clock is wrong, and how far that clock is ahead. */
+  readonly wrongClock?: { readonly server: string; readonly byMs: number };
   readonly isUpgraded?: true;
   /** The only server, if its PostgreSQL cannot start, and the end of its last commit. */
   readonly unstartable?: { readonly server: string; readonly lsn: string };
@@ -60,6 +67,12 @@ export interface Point {
   /** ISO 8601, with microseconds. */
   readonly time: string;
   readonly held: Held;
+  /** Set if the name was also used just before the transaction. */
+  readonly isNameReused?: boolean;
+  /** The transaction's commit record, and a position before all the target's records. Only a hunt reads it. */
+  readonly commit?: { readonly lsn: string; readonly time: string; readonly fromLsn: string };
+  /** Other contents that are equally correct. */
+  readonly orContents?: Contents;
   /** The major version, if an upgrade or its undo has replaced the target's system. */
   readonly version?: number;
 }
@@ -69,6 +82,14 @@ export interface Restored {
   readonly point: Point;
   readonly preparedLater: Readonly<Record<string, Prepared>>;
   readonly before: Held;
+}
+
+/** Compares with the contents at a target. `compare` returns one message for each difference. */
+export function differencesAt(
+  { held, orContents }: Pick<Point, 'held' | 'orContents'>,
+  compare: (expected: Contents) => readonly string[],
+): readonly string[] {
+  return orContents !== undefined && compare(orContents).length === 0 ? [] : compare(held.contents);
 }
 
 export function rememberedPoint(model: Model, point: Point): Model {
@@ -109,6 +130,8 @@ export function accepted(model: Model): Model {
     ...rest,
     points: kept,
     abandoned,
+    // The restore may have abandoned any drop.
+    ...(model.log && { log: { ...model.log, drops: [] } }),
     restored: null,
     mayBePrepared: restored.preparedLater,
   };

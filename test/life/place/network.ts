@@ -1,5 +1,5 @@
 /** Host names and loopback addresses of one life. peers.cjs is the counterpart in the containers. */
-import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 /**
@@ -28,6 +28,10 @@ export class Network {
       this.hosts,
       `127.0.0.1 localhost ${servers.join(' ')}\n${this.externalAddress} ${EXTERNAL.host}\n`,
     );
+  }
+
+  addressOf(server: string): string {
+    return readFileSync(join(this.folder, server), 'utf8');
   }
 
   /** Assigns a new address to a server whose container is about to start. */

@@ -27,6 +27,7 @@ import { type ClusterStatus } from '../../../src/core/reporting/status';
 import { recordingOutput } from '../../support/cli-ports';
 import { eventually } from '../../support/eventually';
 import { Bucket, type Objects } from './bucket';
+import { relayDumpLocally } from './dump-relay';
 import { executeLocally, LOCAL_SUPERUSER } from './execute';
 import { Network } from './network';
 import { IMAGE, startOperator, type LocalOperator } from './operator';
@@ -89,6 +90,7 @@ interface Rest {
   readonly bucket: Bucket;
   readonly outside: Outside | null;
   readonly local: LocalOperator;
+  readonly network: Network;
   readonly block: PortBlock;
   /** The operator's port. The servers use the subsequent ports. */
   readonly port: number;
@@ -115,6 +117,7 @@ export class Place {
   readonly bucket: Bucket;
   readonly outside: Outside | null;
   readonly #local: LocalOperator;
+  readonly #network: Network;
   readonly #block: PortBlock;
   readonly #ports: Ports;
   readonly #port: number;
@@ -127,6 +130,7 @@ export class Place {
     this.bucket = rest.bucket;
     this.outside = rest.outside;
     this.#local = rest.local;
+    this.#network = rest.network;
     this.#block = rest.block;
     this.#ports = rest.ports;
     this.#port = rest.port;
@@ -179,7 +183,8 @@ export class Place {
       portOf: (server) => portsOf(ports, server).postgres,
       log: join(root, 'logs', 'operator'),
     });
-    return new Place(root, swarm, { build: program, bucket, outside, local, block, port, ports });
+    const rest = { build: program, bucket, outside, local, network, block, port, ports };
+    return new Place(root, swarm, rest);
   }
 
   /** Runs a CLI command and returns its exit code and output. */
@@ -399,7 +404,11 @@ export class Place {
         facts: () => ({}),
         collectDiagnostics: never,
         workloads: () => Promise.resolve({ services: [], tasks: [] }),
-        readOutput: never,
+        readOutput: (command) =>
+          relayDumpLocally(command, this.keys.controlKeys, (server) => ({
+            host: this.#network.addressOf(server),
+            port: portsOf(this.#ports, server).peers,
+          })),
         createSecret: never,
         attachedTo: () => Promise.resolve(null),
         deployedClusters: () => Promise.resolve(new Map()),

@@ -2,8 +2,9 @@
 import { type Random } from '../../sim/kernel/random';
 import { restoreIfOffered, type Offer } from '../checks/offers';
 import { Difference, WAIT, type Life } from '../life';
+import { withBackup, withLog } from '../model/client-log';
 import { differences } from '../model/contents';
-import { type Point } from '../model/model';
+import { differencesAt, type Point } from '../model/model';
 import { CLUSTER, type Typed } from '../place/place';
 import { readContents } from '../place/read';
 import { mark, untilEverywhere } from './marks';
@@ -18,10 +19,14 @@ const METHODS: readonly (readonly string[])[] = [
   ['--method', 'snapshot'],
 ];
 
-async function backup(life: Life, random: Random): Promise<void> {
+export async function backup(life: Life, random: Random): Promise<void> {
   const method = random.pick(METHODS);
   const on = random.chance(0.5) ? ['--server', random.pick(life.wanted.servers)] : [];
-  await backUp(life, ...method, ...on);
+  // A standby refuses a dump, because it cannot read these tables.
+  const hasUnlogged = Object.values(life.model.contents).some(({ tables }) =>
+    Object.values(tables).some(({ isUnlogged }) => isUnlogged),
+  );
+  await backUp(life, ...method, ...(hasUnlogged && method.includes('dump') ? [] : on));
 }
 
 async function backUp(life: Life, ...options: readonly string[]): Promise<string> {
@@ -32,7 +37,13 @@ async function backUp(life: Life, ...options: readonly string[]): Promise<string
   if (taken?.parent != null && (life.model.abandoned ?? []).length > 0) {
     life.reached.add('an incremental backup after an accepted restore');
   }
-  return /Backup (\d\w+)/.exec(text)?.[1] ?? '';
+  const id = /Backup (\d\w+)/.exec(text)?.[1] ?? '';
+  // No step commits during a backup.
+  if (life.layout !== null) life.model = withBackup(life.model, id);
+  if (taken !== undefined && taken.server === life.model.wrongClock?.server) {
+    life.reached.add('a backup on a standby whose clock is wrong');
+  }
+  return id;
 }
 
 async function drill(life: Life): Promise<void> {
@@ -66,7 +77,9 @@ export async function previewPoint(
     throw new Difference(`the preview has different settings than the primary: ${settings}`);
   }
   const found = await readContents(life.place.sessions, socket);
-  const wrong = differences(point.held.contents, found, { mayHaveLaterSequences: true });
+  const wrong = differencesAt(point, (expected) =>
+    differences(expected, found, { mayHaveLaterSequences: true }),
+  );
   if (wrong.length > 0) {
     throw new Difference(
       `the preview of ${point.name} differs from the model: ${wrong.join('\n')}`,
@@ -115,6 +128,8 @@ async function reload(life: Life, random: Random): Promise<void> {
   if (wrong.length > 0) {
     throw new Difference(`the loaded dump differs from the model: ${wrong.join('\n')}`);
   }
+  // The drops have happened in the replaced database.
+  life.model = withLog(life.model, { drops: [] });
   life.reached.add('a loaded dump');
 }
 

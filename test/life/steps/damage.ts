@@ -408,7 +408,7 @@ const unlessDamaged: Verb['weight'] = (model) =>
   model.isDamaged === true ? 0 : ordinarily(2)(model);
 
 export const DAMAGING: Readonly<Record<string, Verb>> = {
-  'failed-promotion': { weight: () => 0, act: failPromotion },
+  'failed-promotion': { weight: unlessDamaged, act: failPromotion },
   unstartable: { weight: ordinarily(4), act: makeUnstartable },
   repair: {
     weight: ({ unstartable, restored }) => (unstartable !== undefined && restored === null ? 2 : 0),

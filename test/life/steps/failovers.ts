@@ -1,10 +1,11 @@
 /** The primary's node fails right after a commit. If the status reports "no data lost", that must be true. */
 import { existsSync, writeFileSync } from 'node:fs';
-import { type Random } from '../../sim/kernel/random';
 import { claimsWritable } from '../checks/writable';
 import { Difference, type Life } from '../life';
+import { withLostCommit } from '../model/client-log';
 import { hasMark } from '../model/marks';
 import { readContents } from '../place/read';
+import { blockReplay } from './blocked-replay';
 import { emptyWal } from './damage';
 import { mark, untilEverywhere } from './marks';
 import { suspendWalSenders, untilArchived, withholdPadding } from './padding';
@@ -37,7 +38,7 @@ async function failover(life: Life, { isLagging = false, losesWal = false }): Pr
   const last = await mark(life);
   const restart = await losePrimary(life);
   const isLost = !hasMark(await readContents(place.sessions, life.primary), last.key);
-  if (isLost) life.model = { ...life.model, contents: last.before };
+  if (isLost) life.model = withLostCommit(life.model, last.before);
   await mark(life);
   if (isLost) await checkLossReported(life);
   if (losesWal) emptyWal(life, primary);
@@ -70,27 +71,6 @@ async function reconnectDuringSwitch(life: Life): Promise<void> {
   await life.sql('app', 'select pg_switch_wal()');
   await life.until(`${standby} to acknowledge ${stored}`, () => !existsSync(`${status}.ready`));
   await untilArchived(life, standby, stored);
-}
-
-/** What the readers on the standbys run, and the statements on the primary that conflict with it. */
-const CONFLICTS = [
-  { read: 'begin; select from report', writes: [] },
-  {
-    read: 'begin isolation level repeatable read; select 1',
-    writes: ['delete from report', 'vacuum report'],
-  },
-] as const;
-
-/** Leaves a transaction open on every standby, for which WAL replay then waits indefinitely. */
-async function blockReplay(life: Life, random: Random): Promise<void> {
-  const { read, writes } = random.pick(CONFLICTS);
-  const patient = { max_standby_streaming_delay: -1, hot_standby_feedback: 'off' };
-  await life.apply({ parameters: { ...life.wanted.parameters, ...patient } });
-  await life.sql('app', 'create table report as select 1 as n');
-  await untilEverywhere(life, await mark(life));
-  life.say(`on the standbys: ${read}`);
-  for (const standby of life.standbys) await life.place.sessions.query(standby, 'app', read);
-  for (const statement of [...writes, 'drop table report']) await life.sql('app', statement);
 }
 
 async function checkLossReported(life: Life): Promise<void> {

@@ -2,6 +2,7 @@
 import { type Random } from '../../sim/kernel/random';
 import { untilClaimed } from '../checks/copies';
 import { document, Difference, WAIT, type Life, type Wanted } from '../life';
+import { EMPTY_LOG, logOf } from '../model/client-log';
 import { type Point } from '../model/model';
 import { CLUSTER } from '../place/place';
 import { settle } from '../settle';
@@ -47,10 +48,13 @@ async function upgrade(life: Life, random: Random): Promise<void> {
   const { code, text } = await place.apply(document(life.wanted), ...WAIT);
   if (code !== 0) throw new Difference(`the rehearsal of the upgrade failed:\n${text}`);
   await run();
+  // The new version has its own timelines and backups.
+  const log = logOf(life.model);
+  life.model = { ...life.model, log: EMPTY_LOG };
   await settle(life);
   await check();
   const { contents, points, abandoned = [], replaced = [] } = life.model;
-  life.model = { ...life.model, points: [], abandoned: [] };
+  life.model = { ...life.model, points: [], abandoned: [], log: EMPTY_LOG };
   const isAccepted = random.chance(0.5);
   if (isAccepted || random.chance(0.7)) {
     await life.until('a backup of the new version', ({ backups }) => backups.length > 0);
@@ -66,7 +70,14 @@ async function upgrade(life: Life, random: Random): Promise<void> {
     return;
   }
   const undone = ofVersion(18, life.model.points);
-  life.model = { ...life.model, contents, points, abandoned, replaced: [...replaced, ...undone] };
+  life.model = {
+    ...life.model,
+    contents,
+    points,
+    abandoned,
+    log,
+    replaced: [...replaced, ...undone],
+  };
   await life.apply({ version: 17 });
 }
 

@@ -2,6 +2,7 @@ import { type Life } from '../life';
 import { type Contents } from '../model/contents';
 import { withMark } from '../model/marks';
 import { MARKS, pad } from '../model/writes';
+import { notePosition } from '../position';
 import { untilReplayed } from '../settle';
 
 export interface Mark {
@@ -25,6 +26,7 @@ export async function mark(life: Life): Promise<Mark> {
   const atMs = Date.now();
   const [row] = await life.sql('app', 'select pg_current_wal_flush_lsn()::text as lsn');
   life.model = { ...model, fresh: key, contents: withMark(model.contents, key, 'm') };
+  await notePosition(life);
   return { key, atMs, lsn: String(row!['lsn']), before: model.contents };
 }
 

@@ -16,7 +16,7 @@ async function latest(life: Life): Promise<void> {
       ? await life.sql('app', 'select pg_current_wal_flush_lsn()::text as lsn')
       : [life.model.unstartable];
   const lsn = String(row.lsn);
-  if (!(await restoreInPlace(life, ['--latest'], lsn))) return;
+  if (!(await restoreInPlace(life, ['--latest'], { lsn }))) return;
   life.reached.add('a restore to latest in place');
   life.model = restoredTo(life.model, latestPoint(life.model, lsn), false);
 }
@@ -31,7 +31,7 @@ async function abandoned(life: Life, random: Random): Promise<void> {
       server: random.pick(life.wanted.servers),
       lsn: null,
     });
-  } else if (await restoreInPlace(life, target, null)) {
+  } else if (await restoreInPlace(life, target, { lsn: null })) {
     life.model = restoredTo(life.model, point, true);
     await settle(life);
     await undo(life);

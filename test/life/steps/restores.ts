@@ -3,7 +3,7 @@ import { stateRecordName } from '../../../src/core/base/names';
 import { type ClusterState } from '../../../src/core/model/state';
 import { type Random } from '../../sim/kernel/random';
 import { eventually } from '../../support/eventually';
-import { isWithinBackup, restoreIfOffered } from '../checks/offers';
+import { isWithinBackup, restoreIfOffered, type Offer } from '../checks/offers';
 import { WAIT, type Life } from '../life';
 import { accepted, restoredTo, undone, type Point } from '../model/model';
 import { CLUSTER } from '../place/place';
@@ -44,18 +44,17 @@ export async function untilCopied({ place, wanted }: Life, server: string): Prom
   });
 }
 
-/** Returns false if a target that was not offered is refused. The last arguments are as in `Offer`. */
+/** Returns false if a target that was not offered is refused. */
 export async function restoreInPlace(
   life: Life,
   target: readonly string[],
-  lsn: string | null,
-  mayRefuse?: () => boolean,
+  offer: Omit<Offer, 'server'>,
 ): Promise<boolean> {
   const { restored, unstartable } = life.model;
   if (unstartable !== undefined) life.reached.add('a restore of a primary that cannot start');
   if (restored === null) await untilCopied(life, life.primary);
   await life.place.sessions.close();
-  const isRestored = await restoreIfOffered(life, { server: life.primary, lsn, mayRefuse }, () =>
+  const isRestored = await restoreIfOffered(life, { ...offer, server: life.primary }, () =>
     life.attempt('restore', CLUSTER, ...target, '--yes', ...WAIT),
   );
   if (!isRestored && (await hasRestoreTask(life))) await undo(life);
@@ -83,7 +82,7 @@ async function restore(life: Life, random: Random): Promise<void> {
 }
 
 /** Favors the targets at a boundary: those within a backup, and the most recent ones. */
-export function pickPoint(life: Life, random: Random): Point {
+function pickPoint(life: Life, random: Random): Point {
   const { points } = life.model;
   const recent = points.slice(-3);
   const within = recent.filter(({ lsn }) => isWithinBackup(life, lsn));
@@ -94,7 +93,7 @@ export function pickPoint(life: Life, random: Random): Point {
 
 async function restoreTo(life: Life, point: Point, random: Random): Promise<void> {
   const way = wayTo(point, random);
-  if (!(await restoreInPlace(life, way, point.lsn))) return;
+  if (!(await restoreInPlace(life, way, { lsn: point.lsn }))) return;
   // The transaction precedes the named restore point, so --xid leaves that point on the abandoned
   // timeline.
   const isNamed = point.isNamed && way[0] !== '--xid';

@@ -2,6 +2,7 @@
 import { type Random } from '../../sim/kernel/random';
 import { type Model } from '../model/model';
 import { BACKING, HUNTED_BACKUPS } from './backups';
+import { BLOCKED_REPLAY } from './blocked-replay';
 import { DAMAGING } from './damage';
 import { UPGRADING } from './major-upgrade';
 import { OFFERED_RESTORES } from './offered-restores';
@@ -17,6 +18,7 @@ import { SAMPLES } from './samples';
 import { SERVING } from './servers';
 import { type Verb } from './verb';
 import { COMMITTING, WRITING } from './writes';
+import { WRONG_CLOCKS } from './wrong-clock';
 import { ROLLBACKS } from './rollbacks';
 
 const ORDINARY: Readonly<Record<string, Verb>> = {
@@ -44,6 +46,8 @@ export const VERBS: Readonly<Record<string, Verb>> = {
   ...REWINDING,
   ...SAMPLES,
   ...RELOCATING,
+  ...BLOCKED_REPLAY,
+  ...WRONG_CLOCKS,
 };
 
 /** The steps from which a life draws outside a hunt. */

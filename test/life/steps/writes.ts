@@ -1,6 +1,7 @@
 /** Steps that write data and record recovery targets. */
 import { type Random } from '../../sim/kernel/random';
 import { type Life } from '../life';
+import { currentTimeline, withDrop } from '../model/client-log';
 import { type TableContents } from '../model/contents';
 import {
   COLUMNS,
@@ -13,17 +14,27 @@ import {
   type Author,
 } from '../model/writes';
 import { withMark } from '../model/marks';
-import { heldBy, rememberedPoint } from '../model/model';
+import { heldBy, rememberedPoint, type Point } from '../model/model';
 import { mark } from './marks';
 import { ordinarily, type Verb } from './verb';
+
+const DROP = /^(?:drop table|truncate) (\w+)$/;
 
 async function write(life: Life, author: Author, random: Random): Promise<void> {
   const { model } = life;
   const fresh = model.fresh + 1;
   const planned = author(model.contents, random, fresh);
   if (planned === null) return;
-  for (const { database, text } of planned.statements) await life.sql(database, text);
-  life.model = { ...model, fresh, contents: planned.after };
+  for (const { database, text } of planned.statements) {
+    const sinceMs = Date.now();
+    await life.sql(database, text);
+    const [, table] = DROP.exec(text) ?? [];
+    if (table === undefined || life.layout === null) continue;
+    const fromLsn = currentTimeline(model).end.lsn;
+    const drop = { database, table, before: heldBy(model), fromLsn, sinceMs, untilMs: Date.now() };
+    life.model = withDrop(life.model, drop);
+  }
+  life.model = { ...life.model, fresh, contents: planned.after };
 }
 
 /** Performs several writes, because the full comparison after each step is expensive. */
@@ -33,19 +44,41 @@ async function writes(life: Life, random: Random): Promise<void> {
   }
 }
 
+const isoTime = (value: string): string =>
+  `to_char(${value} at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')`;
+
+/** Asks PostgreSQL for the commit record, so that targets can lie exactly on it. */
+async function findCommit(
+  life: Life,
+  xid: string,
+  fromLsn: string,
+): Promise<Pick<Point, 'commit'>> {
+  if (life.layout === null) return {};
+  const [row] = await life.sql(
+    'postgres',
+    `select start_lsn::text as lsn, ${isoTime("split_part(description, ';', 1)::timestamptz")} as time
+       from pg_get_wal_records_info('${fromLsn}', pg_current_wal_flush_lsn())
+       where xid = '${xid}' and record_type = 'COMMIT'`,
+  );
+  return { commit: { lsn: String(row!['lsn']), time: String(row!['time']), fromLsn } };
+}
+
 export async function remember(life: Life): Promise<void> {
   const { model } = life;
   const fresh = model.fresh + 1;
   const name = `p${fresh}`;
   const insert = `insert into ${MARKS} select n, '${name}', ${pad(`'${name}'`)} from (values (${fresh})) as m(n) returning pg_current_xact_id()::text as xid`;
   // A script that creates a restore point before each migration reuses its name.
-  if (fresh % 3 !== 0) await life.sql('app', `select pg_create_restore_point('${name}')`);
+  const isNameReused = fresh % 3 !== 0;
+  const [start] = await life.sql('app', 'select pg_current_wal_insert_lsn()::text as lsn');
+  if (isNameReused) await life.sql('app', `select pg_create_restore_point('${name}')`);
   const [row] = await life.sql('app', insert);
   const [point] = await life.sql(
     'app',
-    `select pg_create_restore_point('${name}')::text as lsn,
-       to_char(clock_timestamp() at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"') as time`,
+    `select pg_create_restore_point('${name}')::text as lsn, ${isoTime('clock_timestamp()')} as time`,
   );
+  const xid = String(row!['xid']);
+  const commit = await findCommit(life, xid, String(start!['lsn']));
   const contents = withMark(model.contents, fresh, name);
   life.model = rememberedPoint(
     { ...model, fresh, contents },
@@ -53,8 +86,10 @@ export async function remember(life: Life): Promise<void> {
       ...{
         name,
         isNamed: true,
+        isNameReused,
         held: heldBy({ ...model, contents }),
-        xid: String(row!['xid']),
+        xid,
+        ...commit,
       },
       ...{ lsn: String(point!['lsn']), time: String(point!['time']) },
     },

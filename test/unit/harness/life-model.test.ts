@@ -123,7 +123,7 @@ describe('the lifecycle model', () => {
   });
 
   it('offers a hunt only the steps that its layout allows, and each of them in some life', () => {
-    const lives = Array.from({ length: 200 }, (_, seed) => {
+    const lives = Array.from({ length: 500 }, (_, seed) => {
       const theme = themeOf(seed);
       const layout = drawLayoutFor(theme, seed);
       return { layout, verbs: listStages({ theme, layout, without: [] }, seed).flat() };
