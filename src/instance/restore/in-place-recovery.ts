@@ -61,7 +61,8 @@ export async function recoverInPlace(context: ActionContext, signal: AbortSignal
     createServer(context, source.restoreCommand, signal),
   ).finally(() => source.close());
   if (end === 'exited' && problem !== null && !RESTORE_REFUSALS.includes(problem.reason)) {
-    throw new OperatingError('transient', problem.reason, problem.message);
+    const reason = problem.reason === 'RecoveryFailed' ? 'RecoveryEnded' : problem.reason;
+    throw new OperatingError('transient', reason, problem.message);
   }
   const outcome =
     problem === null
