@@ -6,7 +6,7 @@ import { resolveTimeOption } from './arguments';
 import { createCommandError } from './exit';
 import { type CliPorts } from './ports';
 
-export interface RecoveryTargetOptions extends Omit<RecoveryTargetDocument, 'action'> {
+export interface RecoveryTargetOptions extends RecoveryTargetDocument {
   /** ID of the backup to restore from. */
   readonly backup?: string;
 }
@@ -35,13 +35,7 @@ export const addRecoveryTargetOptions = (command: Command): Command =>
     .option('--timeline <ID>', 'recover along this timeline instead of the latest')
     .option('--backup <ID>', 'backup to restore from');
 
-/**
- * Parses the recovery target, or throws an error that lists all problems.
- *
- * The target action is always `promote`, because a server paused at the target would still hold the
- * locks of in-progress transactions. For example, the user could not inspect a table that was about
- * to be dropped.
- */
+/** Parses the recovery target, or throws an error that lists all problems. */
 export function parseRecoveryTargetOptions(
   ports: Pick<CliPorts, 'now' | 'output'>,
   options: RecoveryTargetOptions,
@@ -49,7 +43,7 @@ export function parseRecoveryTargetOptions(
   const time = options.time === undefined ? undefined : resolveTimeOption(ports, options.time);
   const { lsn, xid, name, immediate, latest, exclusive, timeline } = options;
   const point = { time, lsn, xid, name, immediate, latest, exclusive, timeline };
-  const parsed = parseRecoveryTarget({ ...point, action: 'promote' }, '');
+  const parsed = parseRecoveryTarget(point, '');
   if (parsed.kind === 'target') return parsed.target;
   const problems = parsed.findings.map(({ message, hint }) => `${message}: ${hint}`).join('; ');
   throw createCommandError('TargetInvalid', `Invalid recovery target: ${problems}`);

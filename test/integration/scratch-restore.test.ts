@@ -135,7 +135,7 @@ describe('a scratch restore', function () {
   };
 
   function preview(document: RecoveryTargetDocument): ScratchRestoreInstruction {
-    const parsed = parseRecoveryTarget({ ...document, action: 'promote' });
+    const parsed = parseRecoveryTarget(document);
     if (parsed.kind === 'findings') throw new Error(JSON.stringify(parsed.findings));
     return order({ kind: 'preview', target: parsed.target });
   }

@@ -1,15 +1,10 @@
 /** Queries for monitoring a recovery and inspecting the restored data. */
 import { IMPORT_OBJECT_PREFIX } from '../../adapters/postgres/import/sql';
 
-/**
- * Queries the recovery status. After a promotion, the reported LSN remains at the last replayed
- * record.
- */
+/** Queries the time of the last replayed transaction, and the current timeline. */
 export const RECOVERY_STATUS_SQL = `
 with role as materialized (select pg_is_in_recovery() as is_recovering)
 select
-  is_recovering,
-  pg_last_wal_replay_lsn() as lsn,
   to_char(pg_last_xact_replay_timestamp() at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.USZ') as at,
   case when is_recovering then
     greatest(
@@ -21,8 +16,6 @@ select
 from role`;
 
 export interface RecoveryStatusRow {
-  readonly is_recovering: boolean;
-  readonly lsn: string | null;
   readonly at: string | null;
   readonly timeline: number | null;
 }

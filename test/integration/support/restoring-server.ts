@@ -101,7 +101,7 @@ export class RestoringServer {
   }
 
   wish(document: RecoveryTargetDocument): InPlaceRestoreRequest {
-    const parsed = parseRecoveryTarget({ ...document, action: 'promote' });
+    const parsed = parseRecoveryTarget(document);
     if (parsed.kind === 'findings') throw new Error(JSON.stringify(parsed.findings));
     const { target } = parsed;
     return { id: `r${this.#next()}`, target, backup: null, by: 'ann', at: now() };

@@ -10,7 +10,7 @@ import {
 } from '../../model/spec/findings';
 import { type RestoreSource } from '../../model/spec/generated';
 import { archiveVolumeName } from '../../base/names';
-import { describeRecoveryTarget, parseRecoveryTarget, type RecoveryTargetDocument } from './target';
+import { describeRecoveryTarget, parseRecoveryTarget } from './target';
 import { type BootstrapRestoreConfig } from '../../model/types/restore';
 import { type Reason } from '../../base/reasons';
 import { type Spec } from '../../model/spec/spec';
@@ -38,7 +38,7 @@ export const RESTORE_REFUSALS: readonly Reason[] = [
  * passed validation.
  */
 export function buildBootstrapRestoreConfig(source: RestoreSource): BootstrapRestoreConfig {
-  const parsed = parseRecoveryTarget(withPromoteAction(source.target));
+  const parsed = parseRecoveryTarget(source.target);
   const { from, remote, path, upload, lostAt, backup = null } = source;
   const volume = remote === true ? '' : volumeOf(source);
   if (parsed.kind === 'findings' || volume === undefined) {
@@ -154,18 +154,9 @@ function checkTarget({ target }: SourceDraft): ValidationFinding[] {
   // Skip the check if a field has already been rejected as invalid. That field may be the intended
   // target, so reporting a missing target would be misleading.
   if (target === undefined || Object.values(target).includes(undefined)) return [];
-  const parsed = parseRecoveryTarget(withPromoteAction(target), `${AT}.target`);
+  const parsed = parseRecoveryTarget(target, `${AT}.target`);
   return parsed.kind === 'findings' ? [...parsed.findings] : [];
 }
-
-/**
- * Sets the recovery target action to `promote`. A bootstrap restore never pauses, because it has no
- * confirmation step.
- */
-const withPromoteAction = (target: RecoveryTargetDocument): RecoveryTargetDocument => ({
-  ...target,
-  action: 'promote',
-});
 
 function volumeOf({ from, server, volume }: Partial<SourceDraft>): string | undefined {
   if (volume !== undefined) return volume;

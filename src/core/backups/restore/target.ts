@@ -12,8 +12,6 @@ import {
 import { parseTimestamp, resolveRelativeTime } from '../../base/times';
 import { advanceLsn, isLsn } from '../../postgres/lsn';
 import {
-  RECOVERY_TARGET_ACTIONS,
-  type RecoveryTargetAction,
   type RestorePoint,
   type RestoreTarget,
   type TargetTimeline,
@@ -29,7 +27,6 @@ export interface RecoveryTargetDocument {
   readonly latest?: boolean | undefined;
   readonly exclusive?: boolean | undefined;
   readonly timeline?: string | number | undefined;
-  readonly action?: string | undefined;
 }
 
 export type ParsedRecoveryTarget =
@@ -52,8 +49,7 @@ export function parseRecoveryTarget(
   const specified = POINTS.filter((name) => document[name] !== undefined);
   const points = specified.map((name) => parsePoint(name, document, fieldPath(at, name)));
   const timeline = parseTimeline(document.timeline, fieldPath(at, 'timeline'));
-  const action = parseAction(document, specified, fieldPath(at, 'action'));
-  const parts = [...points, timeline, action];
+  const parts = [...points, timeline];
   const findings = [
     ...checkNumber(specified, at),
     ...checkExclusive(document, specified, fieldPath(at, 'exclusive')),
@@ -61,11 +57,11 @@ export function parseRecoveryTarget(
   ];
   const [point] = points;
   if (findings.length > 0 || point === undefined) return { kind: 'findings', findings };
-  if (isFinding(point) || isFinding(timeline) || isFinding(action)) {
+  if (isFinding(point) || isFinding(timeline)) {
     return { kind: 'findings', findings };
   }
   const isExclusive = document.exclusive ?? false;
-  return { kind: 'target', target: { point, isExclusive, timeline, action } };
+  return { kind: 'target', target: { point, isExclusive, timeline, action: 'promote' } };
 }
 
 /** The PostgreSQL settings for a target. They take effect only with `recovery.signal`. */
@@ -267,31 +263,6 @@ function parseTimeline(
   if (number >= 1 && number <= MAX_TIMELINE) return number;
   const hint = 'use latest, current, or a timeline number such as 2';
   return createFieldError(at, `invalid timeline ${quoteForMessage(String(specified))}`, hint);
-}
-
-function parseAction(
-  { action }: RecoveryTargetDocument,
-  specified: readonly PointName[],
-  at: string,
-): RecoveryTargetAction | ValidationFinding {
-  const isLatest = specified.includes('latest');
-  // Like PostgreSQL, pause at an explicit target by default, so that the user can inspect the data.
-  const wanted = action ?? (isLatest ? 'promote' : 'pause');
-  const known = RECOVERY_TARGET_ACTIONS.find((each) => each === wanted);
-  if (known === undefined) {
-    return createFieldError(
-      at,
-      `invalid recovery target action ${quoteForMessage(wanted)}`,
-      `use one of ${RECOVERY_TARGET_ACTIONS.join(', ')}`,
-    );
-  }
-  if (!isLatest || known === 'promote') return known;
-  const message = `action ${known} cannot be combined with latest, because PostgreSQL always promotes at the end of the WAL`;
-  return createFieldError(
-    at,
-    message,
-    'set the action to "promote", or specify an explicit recovery target',
-  );
 }
 
 const isFinding = (part: object | string | number): part is ValidationFinding =>

@@ -32,21 +32,14 @@ export type RestorePoint =
  */
 export type TargetTimeline = 'latest' | 'current' | number;
 
-/**
- * The action to take when the recovery target is reached. PostgreSQL can pause only if hot standby
- * is enabled.
- */
-export type RecoveryTargetAction = (typeof RECOVERY_TARGET_ACTIONS)[number];
-
 export interface RestoreTarget {
   readonly point: RestorePoint;
   /** Whether to stop just before the recovery target instead of just after it. */
   readonly isExclusive: boolean;
   readonly timeline: TargetTimeline;
-  readonly action: RecoveryTargetAction;
+  /** Every recovery ends in a promotion. The field remains because version 0.5.0 reads it. */
+  readonly action: 'promote' | 'pause' | 'shutdown';
 }
-
-export const RECOVERY_TARGET_ACTIONS = ['promote', 'pause', 'shutdown'] as const;
 
 /** The restore instructions for the new cluster's initial primary. */
 export interface BootstrapRestoreConfig {

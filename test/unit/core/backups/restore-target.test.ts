@@ -40,13 +40,13 @@ describe('restore target', () => {
         recovery_target_time: '2026-11-21 17:14:59+00',
         recovery_target_inclusive: 'on',
         recovery_target_timeline: 'latest',
-        recovery_target_action: 'pause',
+        recovery_target_action: 'promote',
       },
       description: '2026-11-21T17:14:59Z',
     },
     {
       name: 'an exclusive time with microseconds and a positive offset',
-      document: { time: '2026-11-21 17:14:59.123456+05:30', exclusive: true, action: 'promote' },
+      document: { time: '2026-11-21 17:14:59.123456+05:30', exclusive: true },
       parameters: {
         recovery_target_time: '2026-11-21 11:44:59.123456+00',
         recovery_target_inclusive: 'off',
@@ -62,18 +62,18 @@ describe('restore target', () => {
         recovery_target_time: '2026-11-22 01:30:00+00',
         recovery_target_inclusive: 'on',
         recovery_target_timeline: 'latest',
-        recovery_target_action: 'pause',
+        recovery_target_action: 'promote',
       },
       description: '2026-11-22T01:30:00Z',
     },
     {
       name: 'a position on another timeline',
-      document: { lsn: '0/03000060', timeline: 2, action: 'shutdown' },
+      document: { lsn: '0/03000060', timeline: 2 },
       parameters: {
         recovery_target_lsn: '0/3000060',
         recovery_target_inclusive: 'on',
         recovery_target_timeline: '2',
-        recovery_target_action: 'shutdown',
+        recovery_target_action: 'promote',
       },
       description: 'LSN 0/3000060 on timeline 2',
     },
@@ -84,7 +84,7 @@ describe('restore target', () => {
         recovery_target_xid: '731',
         recovery_target_inclusive: 'off',
         recovery_target_timeline: 'latest',
-        recovery_target_action: 'pause',
+        recovery_target_action: 'promote',
       },
       description: 'just before transaction 731',
     },
@@ -95,7 +95,7 @@ describe('restore target', () => {
         recovery_target_xid: '731',
         recovery_target_inclusive: 'on',
         recovery_target_timeline: 'latest',
-        recovery_target_action: 'pause',
+        recovery_target_action: 'promote',
       },
       description: 'transaction 731',
     },
@@ -105,7 +105,7 @@ describe('restore target', () => {
       parameters: {
         recovery_target_name: "before Bob's import",
         recovery_target_timeline: 'current',
-        recovery_target_action: 'pause',
+        recovery_target_action: 'promote',
       },
       description: `restore point "before Bob's import"`,
     },
@@ -115,7 +115,7 @@ describe('restore target', () => {
       parameters: {
         recovery_target: 'immediate',
         recovery_target_timeline: 'latest',
-        recovery_target_action: 'pause',
+        recovery_target_action: 'promote',
       },
       description: 'the end of the backup',
     },
@@ -138,15 +138,15 @@ describe('restore target', () => {
     expect(
       renderParameterLines(buildRecoveryTargetParameters(targetOf({ name: "a\\b'c\nd" }))),
     ).to.deep.equal([
-      "recovery_target_action = 'pause'",
+      "recovery_target_action = 'promote'",
       "recovery_target_name = 'a\\\\b''c\\nd'",
       "recovery_target_timeline = 'latest'",
     ]);
   });
 
-  it('defaults to promote for latest and to pause for other targets', () => {
+  it('ends in a promotion', () => {
     expect(targetOf({ latest: true }).action).to.equal('promote');
-    expect(targetOf({ immediate: true }).action).to.equal('pause');
+    expect(targetOf({ immediate: true }).action).to.equal('promote');
   });
 
   interface Refused {
@@ -157,7 +157,7 @@ describe('restore target', () => {
   const refused: readonly Refused[] = [
     {
       name: 'a missing target',
-      document: { exclusive: true, action: 'pause' },
+      document: { exclusive: true },
       messages: ['spec.target: no recovery target is specified'],
     },
     {
@@ -247,21 +247,13 @@ describe('restore target', () => {
       messages: ['spec.target.exclusive: exclusive cannot be combined with name'],
     },
     {
-      name: 'a pause at the end of the WAL',
-      document: { latest: true, action: 'pause' },
-      messages: [
-        'spec.target.action: action pause cannot be combined with latest, because PostgreSQL always promotes at the end of the WAL',
-      ],
-    },
-    {
       name: 'several errors at once',
-      document: { lsn: 'x', xid: 'y', timeline: 0, action: 'stop' },
+      document: { lsn: 'x', xid: 'y', timeline: 0 },
       messages: [
         'spec.target: 2 recovery targets are specified: lsn, xid',
         'spec.target.lsn: invalid LSN "x"',
         'spec.target.xid: invalid transaction ID "y"',
         'spec.target.timeline: invalid timeline "0"',
-        'spec.target.action: invalid recovery target action "stop"',
       ],
     },
   ];
