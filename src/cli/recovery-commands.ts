@@ -61,6 +61,7 @@ export function createArchiveCommands(run: ActionFactory): Command[] {
 export function createRestoreCommands(run: ActionFactory): Command[] {
   return [
     addRecoveryTargetOptions(createClusterCommand('restore'))
+      .option('--database <NAME>', 'with --before-drop: database of the table')
       .option('--accept', 'keep the restored data')
       .option('--undo', 'discard the restored data and return to the previous data')
       .option('--preview', 'restore a temporary copy for inspection without changing the cluster')

@@ -134,7 +134,7 @@ export const DOCUMENTED_COMMANDS: Readonly<Record<string, readonly string[]>> = 
   ],
   restores: [
     'pgswarm dump orders --table coupons --time 2026-11-21T17:14:59Z --transaction',
-    'pgswarm dump orders --table coupons --time 2026-11-21T17:14:59Z --transaction | pgswarm psql orders --superuser',
+    'pgswarm dump orders --before-drop coupons --transaction | pgswarm psql orders --superuser',
     "pgswarm dump orders --table coupons --time '10m ago' --into coupons_before | pgswarm psql orders --superuser",
     'pgswarm dump orders --database shop --time 2026-11-21T17:14:59Z --format custom | pgswarm load orders - --database shop --replace --yes',
     'pgswarm restore orders --preview --time 2026-11-21T17:14:59Z',
@@ -146,6 +146,7 @@ export const DOCUMENTED_COMMANDS: Readonly<Record<string, readonly string[]>> = 
     'pgswarm apply -f examples/restored.yaml --wait',
     'pgswarm backup orders-restored',
     'pgswarm delete orders-restored --volumes --yes',
+    'pgswarm restore orders --before-drop coupons',
     'pgswarm restore orders --time 2026-11-21T17:14:59Z',
     'pgswarm restore orders --undo',
     'pgswarm restore orders --time 2026-11-21T17:14:30Z',
@@ -169,6 +170,7 @@ export const DOCUMENTED_COMMANDS: Readonly<Record<string, readonly string[]>> = 
 };
 /** The expected row count of `marks` after each restore. `Terminal` inserts two rows beforehand. */
 export const ROWS_AFTER: Readonly<Record<string, string>> = {
+  'pgswarm restore orders --before-drop coupons': '2',
   'pgswarm restore orders --time 2026-11-21T17:14:59Z': '1',
   'pgswarm restore orders --undo': '2',
   'pgswarm restore orders --xid 731 --exclusive': '0',

@@ -52,7 +52,6 @@ describe('the tutorial', function () {
         else {
           const isFirst = line === 'npm run quickstart';
           const said = await terminal.type(isFirst ? `pgswarm apply -f ${PAIR} --wait` : line);
-          if (line.startsWith('date ')) terminal.known.moment = said.trim();
           if (line.includes('count(*)')) {
             expect(said).to.match(/\b1001\b/);
             hasCountedRows = true;

@@ -107,7 +107,7 @@ function stripLocation(
 }
 
 /** Returns the offset after a page header, and the remaining length of any continued record. */
-function headerAt(segment: Buffer, at: number): { position: number; left: number } {
+export function headerAt(segment: Buffer, at: number): { position: number; left: number } {
   const { infoAt, remainingLengthAt } = WAL_PAGE_HEADER;
   const { isLong, isContinued } = WAL_PAGE_FLAGS;
   const info = segment.readUInt16LE(at + infoAt);

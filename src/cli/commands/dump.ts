@@ -5,6 +5,7 @@ import {
   type StreamedDumpRequest,
   type StreamedDumpResult,
 } from '../../core/backups/streamed-dump';
+import { formatTableName } from '../../core/backups/restore/target';
 import { errorMessage } from '../../core/base/errors';
 import { omitUndefined } from '../../core/base/objects';
 import { PROTOCOL_0_6_0 } from '../../core/model/protocol';
@@ -16,13 +17,12 @@ import { writeDumpOutput } from '../dump-output';
 import { createCommandError } from '../exit';
 import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts } from '../ports';
-import { RECOVERY_TARGET_OPTIONS } from '../restore-target';
+import { parseTableName, RECOVERY_TARGET_OPTIONS } from '../restore-target';
 import { submitRequest } from '../submit-request';
 import { describeOmittedLosses } from '../text/data-loss-text';
 import { requestPreview, waitForPreview, type PreviewCommandOptions } from './preview';
 
 export interface DumpOptions extends PreviewCommandOptions {
-  readonly database?: string;
   readonly schema?: readonly string[];
   readonly table?: readonly string[];
   readonly format: StreamedDumpRequest['format'];
@@ -40,7 +40,8 @@ const interrupt = (): void => {
   process.kill(process.pid, 'SIGINT');
 };
 
-export async function run(ports: CliPorts, cluster: string, options: DumpOptions): Promise<void> {
+export async function run(ports: CliPorts, cluster: string, given: DumpOptions): Promise<void> {
+  const options = selectDroppedTable(given);
   const { format, output = '-', transaction = false } = options;
   // pg_dump writes a COMMIT after a database's large objects, which would end the transaction early.
   if (transaction && (format !== 'plain' || (options.table ?? options.schema) === undefined)) {
@@ -74,6 +75,13 @@ export async function run(ports: CliPorts, cluster: string, options: DumpOptions
   } finally {
     for (const signal of ENDING_SIGNALS) process.off(signal, interrupt);
   }
+}
+
+/** With `--before-drop`, the default is to dump only that table. */
+export function selectDroppedTable(options: DumpOptions): DumpOptions {
+  if (options.beforeDrop === undefined || (options.table ?? options.schema)) return options;
+  const table = parseTableName(options.beforeDrop);
+  return { ...options, table: [`${table.schema === null ? '*.' : ''}${formatTableName(table)}`] };
 }
 
 /** `psql --single-transaction` is no substitute, because it commits when its input is cut short. */

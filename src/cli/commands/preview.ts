@@ -34,7 +34,7 @@ export async function requestPreview(
 ): Promise<{ readonly after: ClusterState; readonly request: ScratchRestoreRequest }> {
   const spec = await readActiveSpec(ports.connect().store, cluster);
   const { server = null, backup = null } = options;
-  const target = parseRecoveryTargetOptions(ports, options);
+  const target = parseRecoveryTargetOptions(ports, options, spec.postgres.database);
   if (server !== null) requireServer(spec, server);
   const origin = { by: ports.user, at: ports.now().toISOString() };
   const request = buildScratchRestoreRequest({

@@ -49,6 +49,10 @@ export async function restore(
   if (options.accept === true && options.undo === true) {
     throw createCommandError('TargetInvalid', '--accept and --undo cannot be used together.');
   }
+  if (options.database !== undefined && options.beforeDrop === undefined) {
+    const text = '--database requires --before-drop, because a restore affects all databases.';
+    throw createCommandError('TargetInvalid', text);
+  }
   if (options.endPreview === true) return cancelTask(ports, cluster, 'preview');
   if (options.preview === true) return startPreview(ports, cluster, options);
   if (options.accept === true) return accept(ports, cluster, options);
@@ -63,8 +67,8 @@ async function startRestore(
 ): Promise<void> {
   const { output } = ports;
   const { backup, yes, wait } = options;
-  const target = parseRecoveryTargetOptions(ports, options);
   const { spec } = (await readSpec(ports.connect().store, cluster)).value;
+  const target = parseRecoveryTargetOptions(ports, options, spec.postgres.database);
   if (spec.sharedStorage !== undefined) {
     const text = `Cannot restore ${cluster} in place: on shared storage, a failover could expose the restored data before you accept it. Create a new cluster from the backup instead (spec.bootstrap.restore).`;
     throw createCommandError('SharedStorage', text);

@@ -74,7 +74,10 @@ export async function runRecovery(
 }
 
 /** Restarts PostgreSQL for as long as other settings let it continue. */
-async function replay(plan: PlannedRecovery, server: RecoveringServer): Promise<RecoveryRun> {
+export async function replay(
+  plan: PlannedRecovery,
+  server: Omit<RecoveringServer, 'connection'>,
+): Promise<RecoveryRun> {
   const { directory, binDirectory } = server;
   let target = toPostgresTarget(plan);
   let limits = await readHotStandbyLimits(directory, binDirectory);

@@ -2,10 +2,12 @@
  * Monitors an in-place restore. It reports whether the target is reachable before any data is
  * changed, and then reports recovery progress.
  */
+import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import pLimit from 'p-limit';
 import { rejectExternalTablespaces } from '../../adapters/postgres/tablespaces';
+import { type RestoreRequest } from '../../core/backups/archive/choose-backup';
 import { parseWalSegmentName, segmentStartLsn } from '../../core/backups/archive/wal-files';
 import { describeCorruptBackup } from '../../core/backups/damage';
 import { errorMessage, OperatingError, hasErrorCode } from '../../core/base/errors';
@@ -23,7 +25,7 @@ import {
 } from '../../core/model/types/restore';
 import { type Archive } from '../archive/archive';
 import { type BackupManager } from '../backup/backups';
-import { requireDiskSpace } from '../backup/disk-space';
+import { checkDataVolumeReserve, requireDiskSpace, whileSpaceLasts } from '../backup/disk-space';
 import { estimateBackupChainBytes, requireScratchSpace, unpackBackupChain } from '../backup/unpack';
 import {
   LOST_TAIL_CAVEAT,
@@ -32,6 +34,8 @@ import {
   describeKnownLoss,
   requireWalOfEarlierAttempt,
 } from './lost-tail';
+import { unpackedBackupDirectory } from '../volume/volume';
+import { type DropSearchOptions, planWithDrop, refuseDrop } from './drop-search';
 import { planRestore, type RestorePlan } from './plan';
 import { type WalSegmentSwitcher } from './wal-switcher';
 import { withWalReader } from './wal-records';
@@ -70,6 +74,7 @@ export interface RestoreMonitorOptions extends RestorePreparationOptions {
   readonly restored: () => string | null;
   /** The outcome of the last recovery of a restored copy. */
   readonly recovered: () => RestoreProgress | null;
+  readonly copy: () => Omit<DropSearchOptions, keyof Work | 'root' | 'plan' | 'catalogue'>;
   readonly onChange: () => void;
 }
 
@@ -226,18 +231,41 @@ export class RestoreMonitor {
    */
   async #plan(order: InPlaceRestoreRequest, work: Work): Promise<RestorePlan> {
     if (this.#cachedPlan?.id !== order.id) this.#lostTail = await this.#recoverLostTail(work);
-    for (;;) {
-      work.signal.throwIfAborted();
-      const plan = await this.#recalled
-        .plan(order, { ...work, mayLackBackups: this.#lostTail !== null }, () =>
-          this.#choose(order),
+    const planRequest = (request: RestoreRequest): Promise<RestorePlan> =>
+      this.#recalled
+        .plan(request, { ...work, mayLackBackups: this.#lostTail !== null }, () =>
+          this.#choose({ ...request, id: request === order ? order.id : randomUUID() }),
         )
         .catch(async (error: unknown) => {
           throw await this.#withDamage(error);
         });
+    for (;;) {
+      work.signal.throwIfAborted();
+      const { point } = order.target;
+      if (point.kind === 'name' && point.drop && this.#cachedPlan?.id !== order.id) {
+        const plan = await this.#planBeforeDrop(order, work, planRequest);
+        this.#cachedPlan = { id: order.id, plan };
+      }
+      const plan = await planRequest(order);
       if (await this.#preparation.prepare(plan.backup, work)) return plan;
       this.#cachedPlan = null;
     }
+  }
+
+  /** The search borrows the space of the unpacked backup. Without all WAL, it would find an earlier drop. */
+  async #planBeforeDrop(order: RestoreRequest, work: Work, plan: DropSearchOptions['plan']) {
+    const { postgres, restored, present, volume, isStarting, backups, copy } = this.#options;
+    const isStopped = postgres.report.state !== 'primary' && !isStarting();
+    if (restored() === null && isStopped) await this.#options.archiveRemainingWal();
+    else if (restored() === null && (await present.archive()) === null) {
+      throw refuseDrop('could not archive the latest WAL');
+    }
+    const [root, catalogue] = [unpackedBackupDirectory(volume), await backups.catalogue()];
+    const check = () => checkDataVolumeReserve(volume, 'could not search for the drop');
+    await this.#preparation.discard();
+    return await whileSpaceLasts(check, work.signal, (signal) =>
+      planWithDrop(order, { ...copy(), ...work, root, plan, catalogue, signal }),
+    );
   }
 
   async #recoverLostTail(work: Work): Promise<string | null> {

@@ -31,13 +31,13 @@ export interface ScratchCopyEnvironment {
   readonly log: Log;
 }
 
-interface CopyOrder extends Pick<TaskRun, 'signal' | 'onProgress'> {
+export interface CopyOrder extends Pick<TaskRun, 'signal' | 'onProgress'> {
   readonly plan: RestorePlan;
   readonly lease: BackupPin;
+  /** Distinguishes the sockets of copies that exist at the same time. */
+  readonly name?: string;
   readonly settings: InstanceSettings;
 }
-
-const NAME = 'copy';
 
 /** The parent directory of temporary copies. It is emptied when the instance manager starts. */
 export const scratchRootDirectory = (volume: string): string => join(volume, 'scratch');
@@ -45,15 +45,15 @@ export const scratchRootDirectory = (volume: string): string => join(volume, 'sc
 /** Runs `work` with a scratch directory and a WAL source for restoring the backup. */
 export async function withScratchCopy<T>(
   environment: ScratchCopyEnvironment,
-  { plan, lease, settings, signal, onProgress }: CopyOrder,
+  { plan, lease, settings, signal, onProgress, name = 'copy' }: CopyOrder,
   work: (copy: ScratchCopy) => Promise<T>,
 ): Promise<T> {
   const { root, runDirectory, walCommand, binDirectory, log } = environment;
-  const scratch = await createScratchDirectory(root, NAME);
-  const socket = join(runDirectory, `${NAME}.wal`);
+  const scratch = await createScratchDirectory(root, name);
+  const socket = join(runDirectory, `${name}.wal`);
   const walRewriter = new TablespaceWalRewriter(scratch.dataDirectory);
   const source: RecoverySource = await environment.archive.recoverySource({
-    prepare: async (path, name) => await walRewriter.prepare(path, name),
+    prepare: async (path, file) => await walRewriter.prepare(path, file),
     wal: plan.wal,
     socket,
     command: walCommand,
@@ -62,7 +62,7 @@ export async function withScratchCopy<T>(
   try {
     return await work({
       scratch,
-      socketDirectory: join(runDirectory, NAME),
+      socketDirectory: join(runDirectory, name),
       binDirectory,
       log,
       signal,

@@ -4,6 +4,7 @@
  * starts over.
  */
 import { type WalEndPosition } from '../../core/backups/archive/archive-lag';
+import { type RestoreRequest } from '../../core/backups/archive/choose-backup';
 import { errorMessage, OperatingError } from '../../core/base/errors';
 import { type InstanceSettings, type Report } from '../../core/model/protocol';
 import { buildCorruptionReport } from '../../core/backups/off-site/damage';
@@ -19,6 +20,7 @@ import { type Archive } from '../archive/archive';
 import { type BackupManager } from '../backup/backups';
 import { type BackupCatalogue } from '../backup/catalogue';
 import { assertCaughtUpWithPrimary, retryUntilCaughtUp } from './catch-up';
+import { planWithDrop } from './drop-search';
 import { withScratchCopy, type ScratchCopyEnvironment } from './scratch-copy';
 import { runRestoreDrill } from './restore-drill';
 import { planRestore, type RestorePlan } from './plan';
@@ -165,13 +167,16 @@ export class ScratchRestoreRunner {
       );
     }
     const source = { archive, catalogue: await backups.catalogue(), root, primary };
-    const planLocally = (): Promise<RestorePlan> => this.#plan(active, source);
     const recalled = recall.begin();
+    const planRequest = (request: RestoreRequest): Promise<RestorePlan> =>
+      recalled.plan(request, work, () =>
+        this.#plan({ ...active, order: { ...order, ...request } }, source),
+      );
     try {
       // A local drill must prove the local archive.
       const plan = await (primary === null
-        ? recalled.plan(order, work, planLocally)
-        : planLocally());
+        ? planWithDrop(order, { ...this.#options, ...source, ...work, settings, plan: planRequest })
+        : this.#plan(active, source));
       return await this.#restore(active, source, plan);
     } finally {
       await recalled.release();

@@ -29,7 +29,14 @@ import {
 } from '../../core/backups/restore/scratch-settings';
 import { MAIN_CONFIG_FILE, HBA_FILE } from '../../core/databases/settings';
 import { startWatchdog, type Watchdog } from '../lease/watchdog';
-import { type PlannedRecovery, type RecoveryRun, runRecovery } from './recovery-driver';
+import {
+  type PlannedRecovery,
+  RECOVERY_QUERY,
+  type RecoveryRun,
+  type RecoveringServer,
+  replay,
+  runRecovery,
+} from './recovery-driver';
 import { assertNoExternalPaths, removeScratchDirectory, type ScratchDirectory } from './scratch';
 import { TemporaryServer } from '../postgres/temporary-server';
 
@@ -111,6 +118,25 @@ export class ScratchServer {
         return await this.#run(request, signal);
       },
     });
+  }
+
+  /** Replays to the target and pauses as a hot standby. Another call continues to a later target. */
+  async pause(request: RecoveryRequest, signal: AbortSignal): Promise<void> {
+    const { dataDirectory: directory } = this.#options.scratch;
+    await assertNoExternalPaths(directory);
+    const sql = "select where pg_get_wal_replay_pause_state() = 'paused'";
+    const run: RecoveringServer['run'] = async (target, limits) => {
+      await this.stop();
+      await this.#prepare(request, { ...target, action: 'pause' }, limits);
+      const { end, log } = await this.#run(request, signal);
+      while (end !== 'exited' && (await this.connection.query(sql, RECOVERY_QUERY)).length === 0) {
+        await sleep(POLL_MS, undefined, { signal });
+      }
+      // Replay also pauses where a limit was raised, so the limits must be checked as after an exit.
+      return { end: 'exited', log };
+    };
+    const { log } = await replay(request, { ...this.#options, directory, run });
+    if (log.failure !== null) throw new Error(`could not replay WAL: ${log.failure}`);
   }
 
   /** Waits for the server to exit, or for `isOver`. Throws if `signal` is aborted first. */

@@ -67,7 +67,7 @@ const ABSENT = 'absent';
 /** Runs `work` with a WAL reader, and deletes the fetched segments afterwards. */
 export async function withWalReader<T>(
   options: WalReaderOptions,
-  work: (records: WalReader) => Promise<T>,
+  work: (records: WalRecordReader) => Promise<T>,
 ): Promise<T> {
   const records = new WalRecordReader(options);
   try {
@@ -120,6 +120,13 @@ class WalRecordReader {
     return marks;
   }
 
+  /** Returns null if the range lacks the segment, or if it is damaged. */
+  async readSegment(wal: ReplayRange, number: number): Promise<Buffer | null> {
+    await this.#cacheSegment(wal, number);
+    if (this.#cached.get(number) === ABSENT) return null;
+    return await readFile(this.#pathOf(number, wal.segmentBytes));
+  }
+
   /** The LSN of the first record at or after `lsn`, or null if there is none. */
   async firstFrom(recoveryPath: ReplayRange, lsn: Lsn): Promise<Lsn | null> {
     let found: Lsn | null = null;
@@ -157,12 +164,9 @@ class WalRecordReader {
     for (let number = segmentNumberBeforeLsn(wal.endLsn, segmentBytes); ; number -= 1) {
       const timeline = findSegmentTimeline(wal, number);
       if (timeline === undefined) return null;
-      await this.#cacheSegment(wal, number);
+      const file = await this.readSegment(wal, number);
       const start = segmentStartLsn(number, segmentBytes);
-      if (this.#cached.get(number) === ABSENT) {
-        return { lsn: start, damage: 'a segment could not be read' };
-      }
-      const file = await readFile(this.#pathOf(number, segmentBytes));
+      if (file === null) return { lsn: start, damage: 'a segment could not be read' };
       const data = file.subarray(0, bytesInReplayRange(wal, number));
       // PostgreSQL compares the system identifier with the backup's.
       const systemIdentifier = String(

@@ -13,6 +13,7 @@ import { archiveRemainingWal } from '../restore/restore-copy';
 import { scratchRootDirectory } from '../restore/scratch-copy';
 import { ScratchRestoreRunner } from '../restore/scratch-restores';
 import { WalSegmentSwitcher } from '../restore/wal-switcher';
+import { getAssignedSettings } from '../postgres/configuration';
 import { RestoreMonitor } from '../restore/restore-monitor';
 import { hasRewindMarker, spoolDirectoryPath } from '../volume/volume';
 import { prepareForRestore } from '../postgres/starting';
@@ -121,6 +122,7 @@ export function connectArchives(
   return new RestoreMonitor({
     ...context,
     present,
+    copy: () => ({ ...environment, ...context, settings: getAssignedSettings(state) }),
     freeSpace: () => scratchRestores.giveUp('a restore needs the disk space'),
     ensureArchiveOpen: async () => await prepareForRestore(context),
     reachedPositions: () => {

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { slotName } from '../../../src/core/base/names';
 import {
+  type Assignment,
   type InstanceSettings,
   type Report,
   type AssignedTask,
@@ -134,6 +135,12 @@ export class Pair {
   ): void {
     this.leader.assign(this.primaryName, { ...this.#primaryTask(), ...primary });
     this.leader.assign(this.standbyName, { ...this.#standbyTask(), ...standby }, { backup });
+  }
+
+  /** Adds an order, such as a backup, to a server's assignment. */
+  order(name: PairName, order: Partial<Assignment>): void {
+    const task = name === this.#primary ? this.#primaryTask() : this.#standbyTask();
+    this.leader.assign(name, task, order);
   }
 
   #primaryTask(): Extract<AssignedTask, { kind: 'primary' }> {

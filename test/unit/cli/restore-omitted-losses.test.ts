@@ -37,7 +37,7 @@ describe('the warning about commits that a failover lost', () => {
       expect(
         describeOmittedLosses(
           [{ ...loss, ...changes }],
-          parseRecoveryTargetOptions(ports, options),
+          parseRecoveryTargetOptions(ports, options, 'app'),
         ),
       ).to.have.length(count);
     });

@@ -12,6 +12,7 @@ import {
 import { parseTimestamp, resolveRelativeTime } from '../../base/times';
 import { advanceLsn, isLsn } from '../../postgres/lsn';
 import {
+  type DroppedTable,
   type RestorePoint,
   type RestoreTarget,
   type TargetTimeline,
@@ -102,13 +103,22 @@ export function describeRecoveryTarget({ point, isExclusive, timeline }: Restore
     case 'xid':
       return `${side}transaction ${point.xid}${timelineSuffix}`;
     case 'name':
-      return `restore point ${quoteForMessage(point.name)}${timelineSuffix}`;
+      return point.drop === undefined
+        ? `restore point ${quoteForMessage(point.name)}${timelineSuffix}`
+        : `just before the last drop or truncation of ${formatTableName(point.drop)}${timelineSuffix}`;
     case 'immediate':
       return `the end of the backup${timelineSuffix}`;
     case 'latest':
       return `the end of the WAL${timelineSuffix}`;
   }
 }
+
+/** The result is valid in SQL, in `--before-drop` and as a pattern of pg_dump. */
+export const formatTableName = ({ schema, name }: Omit<DroppedTable, 'database'>): string =>
+  [schema ?? [], name]
+    .flat()
+    .map((each) => (/^[a-z_][a-z\d_]*$/.test(each) ? each : `"${each.replaceAll('"', '""')}"`))
+    .join('.');
 
 function pointParameters(point: RestorePoint): Readonly<Record<string, string>> {
   switch (point.kind) {

@@ -48,7 +48,7 @@ const OWNERSHIP = pattern(
   String.raw`((grant|revoke|alter default privileges|(re)?set session authorization)\b|alter [^]* owner to NAME;$)`,
 );
 
-const unquoteIdentifier = (name: string): string =>
+export const unquoteIdentifier = (name: string): string =>
   name.startsWith('"')
     ? name.slice(1, -1).replaceAll('""', '"')
     : name.replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase());

@@ -11,6 +11,12 @@ import {
   type TaskResult,
 } from './task';
 
+export interface DroppedTable {
+  readonly database: string;
+  readonly schema: string | null;
+  readonly name: string;
+}
+
 export type RestorePoint =
   /**
    * An ISO 8601 timestamp in UTC. All fractional digits are preserved, because PostgreSQL has
@@ -19,8 +25,8 @@ export type RestorePoint =
   | { readonly kind: 'time'; readonly time: string }
   | { readonly kind: 'lsn'; readonly lsn: Lsn }
   | { readonly kind: 'xid'; readonly xid: string }
-  /** A restore point created by `pg_create_restore_point()`. */
-  | { readonly kind: 'name'; readonly name: string }
+  /** A restore point created by `pg_create_restore_point()`, or the last drop of a table. */
+  | { readonly kind: 'name'; readonly name: string; readonly drop?: DroppedTable }
   /** The first point at which the backup is consistent. */
   | { readonly kind: 'immediate' }
   /** The end of the available WAL. */
