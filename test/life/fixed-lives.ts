@@ -74,6 +74,17 @@ const HUNTS: readonly FixedLife[] = [
     'a target time while a clock is wrong',
   ),
   found(
+    'before-drop',
+    'a table is renamed, dropped, created again, truncated and rewritten, with a failover and backups',
+    PAIR,
+    'reshape.6 full.1 drop.14 failover.1 reshape.2 before-drop.7 drop.5 full.2 reshape.2 before-drop.2',
+    'a renamed table',
+    'a rewritten table',
+    'a dropped table that is created again',
+    'just before a drop, as a dump',
+    'just before a drop, in place',
+  ),
+  found(
     'unmeasured-loss',
     'a former primary returns without WAL',
     '2,18,asynchronous,none,none',

@@ -39,6 +39,9 @@ export const SITUATIONS = [
   'a backup on a standby whose clock is wrong',
   'a target time while a clock is wrong',
   'a backup while replay is blocked',
+  'a renamed table',
+  'a rewritten table',
+  'a dropped table that is created again',
   'a loaded dump',
   'an accepted restore to a target within a backup',
   'a kill during a large write',
@@ -59,6 +62,8 @@ export const SITUATIONS = [
   'a restore into an abandoned timeline',
   'a restore of a named backup into a new cluster',
   'a refusal of a target that was not offered',
+  // A cluster file has no such target.
+  ...METHODS.slice(0, 3).map((method) => `just before a drop, ${method}` as const),
   ...TARGET_KINDS.flatMap((kind) => METHODS.map((method) => `${kind}, ${method}` as const)),
 ] as const;
 

@@ -75,6 +75,18 @@ const THEMES = {
       SAMPLES,
     ],
   },
+  drops: {
+    suits: (layout) => layout.servers < 3 && expiresNothing(layout),
+    stages: [
+      ['reshape', 'drop'],
+      ['full', 'failover', 'switchover'],
+      ['drop'],
+      ['full', 'reshape', 'failover'],
+      ['before-drop'],
+      ['reshape', 'backup', 'failover'],
+      ['before-drop'],
+    ],
+  },
   damage: {
     suits: ({ servers }) => servers < 3,
     stages: [

@@ -6,6 +6,7 @@ import { BLOCKED_REPLAY } from './blocked-replay';
 import { DAMAGING } from './damage';
 import { UPGRADING } from './major-upgrade';
 import { OFFERED_RESTORES } from './offered-restores';
+import { DROPS } from './drops';
 import { EDITS } from './edits';
 import { DAMAGING_FAILOVERS, FAILOVERS } from './failovers';
 import { FEEDING } from './feed';
@@ -48,6 +49,7 @@ export const VERBS: Readonly<Record<string, Verb>> = {
   ...RELOCATING,
   ...BLOCKED_REPLAY,
   ...WRONG_CLOCKS,
+  ...DROPS,
 };
 
 /** The steps from which a life draws outside a hunt. */

@@ -79,7 +79,7 @@ describe('the recovery targets of a hunt', () => {
     Array.from({ length }, (_, seed) => draw(choices, new Random(seed)));
   const targets = drawMany(drawSample, 20_000);
   const samples = [...drawMany(drawDropSample, 500), ...targets];
-  const dumps = targets
+  const dumps = samples
     .slice(0, 2000)
     .map((sample, seed) => drawDumpOptions(sample, new Random(seed).fork('dump')));
 
@@ -95,7 +95,7 @@ describe('the recovery targets of a hunt', () => {
   it('include every option of pgswarm restore', () => {
     // The steps pass these themselves. They select no rows.
     const fixed = ['accept', 'undo', 'preview', 'end-preview', 'server', 'yes', 'wait', 'verbose'];
-    const drawn = namesIn(targets.map(({ options }) => options));
+    const drawn = namesIn(samples.map(({ options }) => options));
     expect([...drawn, ...fixed]).to.have.members(optionsOf('restore').map((each) => each.name()));
   });
 
