@@ -272,8 +272,9 @@ export class PostmasterRun {
 
   #handleLogEntry(entry: LogEntry): void {
     this.messages.add(entry);
-    if (this.isClientAccessDisabled)
-      {this.recoveryLog = applyRecoveryLogEntry(this.recoveryLog, entry);}
+    if (this.isClientAccessDisabled) {
+      this.recoveryLog = applyRecoveryLogEntry(this.recoveryLog, entry);
+    }
     this.consistency = trackConsistency(this.consistency, entry);
     if (isStreamingFailureMessage(entry)) this.streamFailures.add(entry.message, performance.now());
     this.#options.onLog(entry);

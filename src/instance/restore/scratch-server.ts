@@ -216,6 +216,7 @@ export class ScratchServer {
     signal.throwIfAborted();
     let log = EMPTY_RECOVERY_LOG;
     const startedAtMs = performance.now();
+    request.onProgress?.('replaying WAL');
     const server = await TemporaryServer.start({
       directory: scratch.dataDirectory,
       binDirectory,
