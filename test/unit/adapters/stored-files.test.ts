@@ -30,6 +30,7 @@ const LEDGER = { lineage: { recordId: 'r', revision: 1, terms: [] }, written: []
 const RESTORE = { id: 'r1', backup: 'b1', target: { point: { kind: 'latest' } }, startedAt: AT };
 const RESTORE_DEFAULTS = { replay: null, caveat: null, isBehindAll: false, hasNoOriginal: false };
 const PLANNED = { replay: { wal: {}, expected: {} }, caveat: 'c', isBehindAll: true };
+const RESTORED = { ...RESTORE, ...PLANNED, phase: 'restored', hasNoOriginal: true };
 const DATABASE = { database: 'app', name: 'pgswarm_app', fingerprint: {} };
 const EXCLUSIONS = { schemas: ['audit'], extensions: [] };
 const FOLLOWED = {
@@ -70,7 +71,10 @@ const ROWS: readonly Row[] = [
     ...versioned(RESTORE_JOURNAL, { ...RESTORE, phase: 'going back' }, 'without a plan'),
     value: { ...RESTORE, ...RESTORE_DEFAULTS, phase: 'undoing' },
   },
-  versioned(RESTORE_JOURNAL, { ...RESTORE, ...PLANNED, phase: 'restored', hasNoOriginal: true }),
+  {
+    ...versioned(RESTORE_JOURNAL, RESTORED),
+    value: { ...RESTORED, replay: { wal: {}, expected: { maxLsn: null } } },
+  },
   versioned(UPGRADE_JOURNAL, { phase: 'swapped', before: '1', after: '2', hasRun: false }),
   versioned(CARRIED_RELATIONS, { from: 17, to: 18, nextOid: 20_000, fileNumbers: [16_384] }),
   versioned(DIVERGENCE, { term: 2, fromLsn: '0/10', toLsn: '0/20', firstCommitAt: null }),

@@ -56,7 +56,10 @@ export function describeForcedPromotion(view: ClusterView): string {
   const needsRestore =
     primary?.report != null &&
     !usesSharedStorage(view) &&
-    servers.every((each) => each.report === null || isUnableToStart(each));
+    // A leader that is cut off cannot hear the servers on other nodes, although they may be healthy.
+    servers.every((each) =>
+      each.report === null ? view.situation.observation.isCutOff !== true : isUnableToStart(each),
+    );
   const restore = needsRestore
     ? `. If no server can start, run: pgswarm restore ${spec.cluster} --latest`
     : '';

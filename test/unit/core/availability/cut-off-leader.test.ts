@@ -39,8 +39,8 @@ describe('a leader whose primary cannot start and has no peers', () => {
       const change = { phase: 'promoting' } as NonNullable<ClusterView['state']['change']>;
       return describeForcedPromotion({ ...view, state: { ...view.state, change } });
     };
-    expect(advise(false)).to.include('into a new cluster');
-    expect(advise(true)).to.include('pgswarm promote');
+    expect(advise(false)).to.include('pgswarm restore orders --latest');
+    expect(advise(true)).to.include('pgswarm promote').and.not.include('restore');
   });
 
   it('names --primary-is-dead if only another operator could promote a standby', () => {

@@ -39,7 +39,7 @@ async function followAdvice(situation: ClusterSnapshot, log: string[]): Promise<
     expect.fail(`no command is named: ${[...log, ...texts].join('; ')}`);
   const [place, output] = [
     await world(situation),
-    recordingOutput(command.includes('SERVER') ? 'pg2' : 'orders'),
+    recordingOutput(/SERVER|pg2/.test(command) ? 'pg2' : 'orders'),
   ];
   const ports = portsOf({ ...place, acts: (each) => withoutPrimary(each, 1) }, output);
   // The user interrupts a command that keeps waiting.
