@@ -52,7 +52,7 @@ const VERSION_SENSITIVE = words(`
   tablespaces-restored settings standby-timeline contents restore-subscriptions restore-summaries
   incremental logical-replication declared declared-record roles every-parameter parameter-forms diverged-wal
   rewind-after-crash fill-segment major-upgrade-obstacles monitoring activity hba-lines wal-check
-  restore restore-unstartable reserved-timeline streamed-dump dump-search before-drop
+  restore restore-unstartable reserved-timeline streamed-dump dump-search before-drop restore-position latest-commits
 `);
 
 /** These test features that PostgreSQL 15 lacks. */

@@ -230,7 +230,7 @@ async function fetchValidCredentials(
     throw new OperatingError('transient', 'NoCredentials', sentence);
   });
   if (credentials.isChanged !== true) return credentials;
-  const sentence = `pgswarm does not know the password for ${credentials.owner} because it was set with ALTER ROLE, comes from a Docker secret, or was generated with keys that are no longer available. Omit --with-password and --secret to print the URI without a password. If the role has a passwordSecret, give that secret to the application. Otherwise, to generate a new password, run: pgswarm password ${cluster} ${role ?? postgres.owner} --rotate`;
+  const sentence = `pgswarm does not know the password for ${credentials.owner} because it was imported, was set with ALTER ROLE, comes from a Docker secret, or was generated with keys that are no longer available. Omit --with-password and --secret to print the URI without a password, and keep using the existing password or the role's passwordSecret. To replace the password with a generated one, run: pgswarm password ${cluster} ${role ?? postgres.owner} --rotate`;
   throw createCommandError('PasswordChanged', sentence);
 }
 

@@ -84,6 +84,14 @@ export function selectDroppedTable(options: DumpOptions): DumpOptions {
   return { ...options, table: [`${table.schema === null ? '*.' : ''}${formatTableName(table)}`] };
 }
 
+/** `words` is the server's description of the restored copy. */
+export const adviseOnTruncation = (words: string, { dataOnly, into }: DumpOptions): string[] =>
+  words.includes(' was truncated at ') && (dataOnly ?? into) === undefined
+    ? [
+        'This dump creates the table, which fails if it still exists. To add the rows to it, use --data-only. To get them as a new table, use --into NAME.',
+      ]
+    : [];
+
 /** `psql --single-transaction` is no substitute, because it commits when its input is cut short. */
 async function* inTransaction(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   let start = '\\set ON_ERROR_STOP on\nBEGIN;\n';
@@ -104,7 +112,8 @@ async function* dumpAtTarget(
   const { after, request } = await requestPreview(ports, cluster, options, { isForDump: true });
   try {
     const { id, words } = await waitForPreview(ports, after, options.wait);
-    for (const note of [`${words}.`, ...describeOmittedLosses(after.losses, request.target)]) {
+    const losses = describeOmittedLosses(after.losses, request.target);
+    for (const note of [`${words}.`, ...losses, ...adviseOnTruncation(words, options)]) {
       ports.output.note(note);
     }
     yield* dump(ports, cluster, { ...options, preview: true }, id);

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { selectDroppedTable } from '../../../src/cli/commands/dump';
+import { adviseOnTruncation, selectDroppedTable } from '../../../src/cli/commands/dump';
 import { runCli } from '../../../src/cli/main';
 import { parseRecoveryTargetOptions, parseTableName } from '../../../src/cli/restore-target';
 import {
@@ -41,6 +41,22 @@ describe('--before-drop', () => {
     expect(select('shop.a*')).to.deep.equal(['shop."a*"']);
     expect(select('a', { table: ['b'] })).to.deep.equal(['b']);
     expect(select('a', { schema: ['shop'] })).to.equal(undefined);
+  });
+
+  it('names the options for a table that still exists', () => {
+    const advise = (verb: string, more = {}): string =>
+      adviseOnTruncation(`table public.t was ${verb} at noon`, {
+        format: 'plain',
+        wait: 1,
+        ...more,
+      }).join();
+    expect(advise('truncated')).to.match(/--data-only.*--into/);
+    const others = [
+      advise('dropped'),
+      advise('truncated', { dataOnly: true }),
+      advise('truncated', { into: 'u' }),
+    ];
+    expect(others).to.deep.equal(['', '', '']);
   });
 
   for (const [line, message] of [
