@@ -5,6 +5,7 @@ import {
   type DeclaredObjectsReport,
   type InstanceSettings,
 } from '../../src/core/model/protocol';
+import { deriveRolePassword } from '../../src/adapters/keys';
 import { type RoleSpec } from '../../src/core/model/spec/spec';
 import { eventually } from '../support/eventually';
 import { settingsWith } from './support/assignments';
@@ -202,7 +203,10 @@ describe('the record of declared objects', () => {
     expect(await apply(source, copy)).not.to.have.property('missingDatabases');
     expect(databases()).to.equal('shop');
     const verifier = server.sql("select rolpassword from pg_authid where rolname = 'web'");
-    expect(verifierMatchesPassword(verifier, 'copy')).to.equal(true);
+    // The first file's owner has received the password that does not depend on the name.
+    expect(
+      verifierMatchesPassword(verifier, deriveRolePassword(Buffer.from('copy'), 'web')),
+    ).to.equal(true);
     await apply({ ...source, database: 'next' }, copy);
     expect(databases()).to.equal('next shop');
   });

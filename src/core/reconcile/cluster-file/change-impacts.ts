@@ -3,6 +3,7 @@ import { listSpecDifferences } from '../../model/spec/compare';
 import { serverVolumeSources } from '../../model/spec/volumes';
 import { type ServerSpec, type Spec } from '../../model/spec/spec';
 import { changedVolumeKinds } from '../../model/storage-location';
+import { isSameLocale } from '../../databases/locales';
 import { isOffSiteLocationLeft } from '../../backups/off-site/spec';
 import { type OffSiteRetentionSpec } from '../../model/types/off-site';
 import {
@@ -21,6 +22,7 @@ export function listSpecChangeImpacts(before: Spec, after: Spec): readonly strin
     ...storageChanged(before, after),
     ...portsChanged(before, after),
     ...namesReplaced(before, after),
+    ...databasesChanged(before, after),
     ...rolesRemoved(before, after),
     ...lockCapacityHalved(before, after),
     ...before.servers.flatMap((server) => serverChanged(server, after)),
@@ -113,6 +115,27 @@ function namesReplaced(before: Spec, after: Spec): readonly string[] {
       ...compare('subscription', ({ subscriptions }) => subscriptions),
     ]),
   ];
+}
+
+function databasesChanged(before: Spec, after: Spec): readonly string[] {
+  const namesOf = (extensions: readonly string[] = []): readonly string[] =>
+    extensions.map((each) => each.replace(/=.*/, ''));
+  return (before.databases ?? []).flatMap(({ name, locale, extensions }) => {
+    const next = after.databases?.find((each) => each.name === name);
+    const removed = namesOf(extensions).filter((each) => !namesOf(next?.extensions).includes(each));
+    const to = next?.locale;
+    return [
+      ...removed.map(
+        (each) =>
+          `extension ${each} stays installed in database ${name}, but stops working if its library is no longer preloaded. To remove it with its data, run DROP EXTENSION "${each}" before you apply the file`,
+      ),
+      ...(to === undefined || (locale !== undefined && isSameLocale(to, locale))
+        ? []
+        : [
+            `the locale of an existing database cannot change, so the cluster will be degraded unless ${name} already has the locale ${to}. To change it, declare a new database, and load a dump into it`,
+          ]),
+    ];
+  });
 }
 
 function rolesRemoved(before: Spec, after: Spec): readonly string[] {

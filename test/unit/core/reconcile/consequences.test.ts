@@ -75,6 +75,17 @@ describe('the consequences of a spec change', () => {
     expect(renames(of('app', ['a', 'b']), of('app', ['b', 'a', 'c'], ['d']))).to.deep.equal([]);
   });
 
+  it('an existing database keeps its locale and its extensions', () => {
+    const of = (locale: string, extensions: readonly string[]): Spec =>
+      spec({ databases: [{ name: 'web', owner: 'app', connectionLimit: -1, locale, extensions }] });
+    const before = of('de_DE.UTF-8', ['pg_cron', 'vector=0.7.0']);
+    expect(listSpecChangeImpacts(before, of('de-DE', ['vector', 'pg_cron']))).to.deep.equal([]);
+    const [extension, locale, ...others] = listSpecChangeImpacts(before, of('fr_FR', ['vector']));
+    expect(extension).to.match(/^extension pg_cron stays installed in database web/);
+    expect(locale).to.match(/cannot change.* unless web already has the locale fr_FR/);
+    expect(others).to.deep.equal([]);
+  });
+
   it('a change of primary has none', () =>
     expect(listSpecChangeImpacts(spec(), spec({ primary: 'pg2' }))).to.deep.equal([]));
 
