@@ -69,7 +69,8 @@ export async function planWithDrop(
   }
   const { found, names } = search;
   if (names.size > 1) throw refuseDrop(`the name is ambiguous. Specify ${[...names].join(' or ')}`);
-  const since = oldest && ` since ${new Date(oldest.stoppedAtMs).toISOString()}`;
+  const since =
+    oldest && ` since ${new Date(oldest.stoppedAtMs).toISOString()} (backup ${oldest.id})`;
   const missing = `no table ${formatTableName(table)} was dropped or truncated in database ${table.database}${since ?? ''}. Check the name and --database. If rows were deleted, use --time`;
   if (found === undefined) throw refuseDrop(missing);
   const note = `table ${formatTableName(found)} was ${found.verdict} at ${new Date(found.atMs).toISOString()} by transaction ${found.xid}`;
