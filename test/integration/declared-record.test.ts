@@ -5,7 +5,6 @@ import {
   type DeclaredObjectsReport,
   type InstanceSettings,
 } from '../../src/core/model/protocol';
-import { deriveRolePassword } from '../../src/adapters/keys';
 import { type RoleSpec } from '../../src/core/model/spec/spec';
 import { eventually } from '../support/eventually';
 import { settingsWith } from './support/assignments';

@@ -47,8 +47,8 @@ export function renderScratchServerSettings(settings: ScratchServerSettings): st
     ([name, value]) => [name, String(Math.max(value, Number(parameters[name]) || 0))] as const,
   );
   // A paused copy runs no jobs, and hot standby needs as many worker slots as the primary had.
-  const mayRunJobs =
-    (parameters['shared_preload_libraries'] ?? '') !== '' && target.action !== 'pause';
+  const isPaused = target.action === 'pause' && target.point.kind !== 'latest';
+  const mayRunJobs = (parameters['shared_preload_libraries'] ?? '') !== '' && !isPaused;
   return text([
     '# Written by pgswarm for a copy that is thrown away.',
     '',
@@ -61,7 +61,7 @@ export function renderScratchServerSettings(settings: ScratchServerSettings): st
       ...Object.fromEntries(needed),
       ...(mayRunJobs ? WITHOUT_WORKERS : {}),
       ...buildRecoveryTargetParameters(target),
-      ...(target.action === 'pause' ? { hot_standby: 'on' } : {}),
+      ...(isPaused ? { hot_standby: 'on' } : {}),
       listen_addresses: isOpen ? '*' : '',
       // Default to read-only transactions, because any writes would be lost when the copy is
       // deleted.

@@ -90,6 +90,16 @@ describe('the subscriptions and jobs of a restored copy', () => {
     expect(holds).to.deep.equal([true, false]);
   });
 
+  it('keep their worker slots in a paused copy, because hot standby requires them', () => {
+    const settings = renderScratchServerSettings({
+      ...{ socketDirectory: '/run', port: 5432, majorVersion: 17, restoreCommand: 'false' },
+      ...{ minimums: { max_worker_processes: 8 }, isOpen: false, keepsData: false },
+      target: { ...restore.target, point: { kind: 'lsn', lsn: '0/60' }, action: 'pause' },
+      parameters: PARAMETERS,
+    });
+    expect(settings.split('\n')).to.include("max_worker_processes = '8'");
+  });
+
   it('do not run in a preview whose target lies after the last commit', () => {
     const settings = renderScratchServerSettings({
       ...{ socketDirectory: '/run', port: 5432, majorVersion: 17, restoreCommand: 'false' },
