@@ -126,7 +126,10 @@ describe('an import on a real Swarm', function () {
       await newClient.untilWritten(20);
       await deployment.until(CLUSTER, 'the backup', ({ backups }) => backups.length > 0);
       await deployment.until(CLUSTER, 'the cleanup', (status) => status.import?.phase === 'done');
-      await deployment.ready(CLUSTER, 'pg2');
+      // A pending or finished rolling update would show in one of these.
+      const { primary, conditions } = (await deployment.status(CLUSTER))!;
+      const isUpToDate = conditions.find(({ type }) => type === 'UpToDate')?.status;
+      expect([primary, isUpToDate]).to.deep.equal(['pg2', 'True']);
     } finally {
       await newClient.stop();
     }
