@@ -150,9 +150,14 @@ describe('an import on a real Swarm', function () {
   it("leaves the source's network and secret when the import is removed from the file", async () => {
     const file = writeImportedFile();
     expect(await deployment.mustPgswarm('plan', '-f', file)).to.match(/switch/);
-    await deployment.mustPgswarm('apply', '-f', file, '--wait=300');
-    await deployment.until(CLUSTER, 'the update', ({ conditions }) =>
-      conditions.some(({ type, status }) => type === 'UpToDate' && status === 'True'),
+    // The cluster is not ready while the source has the endpoint's alias.
+    await deployment.mustPgswarm('apply', '-f', file);
+    await deployment.until(
+      CLUSTER,
+      'the update',
+      ({ primary, conditions }) =>
+        primary === 'pg1' &&
+        conditions.some(({ type, status }) => type === 'UpToDate' && status === 'True'),
     );
     const network = await deployment.docker(['network', 'inspect', '--format={{.Id}}', NETWORK]);
     for (const server of ['pg1', 'pg2']) {
